@@ -21,7 +21,7 @@ from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.pods.composereleases import Release, State
 
 WORKLOADS: Final = ("Deployment", "DaemonSet", "Job")
-MAX_CAUSE_LENGTH: Final = 160  # `compose releases -o json` has the whole error
+MAX_ERROR_LENGTH: Final = 140  # `compose releases -o json` has the whole error
 
 
 def records(view: View, namespace: str) -> Iterator[Document]:
@@ -58,11 +58,16 @@ def _history(view: View, namespace: str, project: str) -> list[Release]:
 
 
 def _of_last(view: View, namespace: str, history: list[Release]) -> Explanation | None:
+    """The list of problems shows only the cause, so each cause makes sense by itself."""
     last = history[-1]
     state = _state_of(view, namespace, last)
     or_back = ", or go back with `compose rollback`" if composereleases.current(history) else ""
     if state is State.INTERRUPTED:
-        cause = Cause("compose-release-interrupted", "its command was killed, or another one took the project's lock")
+        cause = Cause(
+            "compose-release-interrupted",
+            "the command for release {number} was killed, or another one took the project's lock",
+            number=last.number,
+        )
         remedy = f"some services may run it, so repeat `compose up`{or_back}"
         return note(f"whose {_described(view, last)} was interrupted", cause, remedy)
     if state is State.FAILED:
@@ -74,7 +79,7 @@ def _of_last(view: View, namespace: str, history: list[Release]) -> Explanation 
     if taken_back is not None and taken_back.state is State.ROLLED_BACK and taken_back.error:
         summary = f"whose {_described(view, taken_back)} was rolled back to release {last.restores}"
         return note(summary, _failure(taken_back), "correct the cause, and run `compose up` again")
-    cause = Cause("compose-rolled-back", "{user} asked for that", user=last.user or "a user")
+    cause = Cause("compose-rolled-back", "{user} asked for a rollback", user=last.user or "a user")
     summary = f"which went back to release {last.restores} {view.age(last.time)} ago"
     return note(summary, cause, "run `compose up` to release the Compose file again")
 
@@ -97,5 +102,5 @@ def _described(view: View, release: Release) -> str:
 
 def _failure(release: Release) -> Cause:
     first_sentence = (release.error or "a service did not start").partition("\n")[0].partition(". ")[0]
-    error = textwrap.shorten(as_clause(first_sentence), MAX_CAUSE_LENGTH, placeholder="…")
-    return Cause("compose-release-failed", "{error}", error=error)
+    error = textwrap.shorten(as_clause(first_sentence), MAX_ERROR_LENGTH, placeholder="…")
+    return Cause("compose-release-failed", "in release {number}, {error}", number=release.number, error=error)

@@ -35,9 +35,12 @@ def notes(scene):
 @pytest.mark.parametrize(
     ("releases", "expected"),
     [
-        ([{"state": State.FAILED, "error": CRASH}], f"release 2 (by ci, 2m ago) failed because {CRASH}"),
-        ([{"state": State.ROLLED_BACK, "error": CRASH}, ROLLBACK], f"rolled back to release 1 because {CRASH}"),
-        ([GOOD, ROLLBACK], "went back to release 1 2m ago because ci asked for that"),
+        ([{"state": State.FAILED, "error": CRASH}], f"release 2 (by ci, 2m ago) failed because in release 2, {CRASH}"),
+        (
+            [{"state": State.ROLLED_BACK, "error": CRASH}, ROLLBACK],
+            f"rolled back to release 1 because in release 2, {CRASH}",
+        ),
+        ([GOOD, ROLLBACK], "went back to release 1 2m ago because ci asked for a rollback"),
         ([PENDING], "release 2 (by ci, 2m ago) was interrupted"),
     ],
 )
