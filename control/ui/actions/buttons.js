@@ -1,10 +1,10 @@
 // The actions that an object's page offers, with their parameters.
 
-import { html } from '../vendor/htm-preact.js'
+import { html, useEffect } from '../vendor/htm-preact.js'
 import { get } from '../api.js'
 import { apiPath } from '../discovery.js'
 import { span } from '../format.js'
-import { useLoaded } from '../parts.js'
+import { Note, usePolled } from '../parts.js'
 import { store } from '../store.js'
 import { VOLUME_CAVEAT, canAct, openAction } from './dialog.js'
 
@@ -12,6 +12,7 @@ const SCALABLE = ['apps/v1/Deployment', 'apps/v1/StatefulSet', 'apps/v1/ReplicaS
 const ROLLED_OUT = ['apps/v1/Deployment', 'apps/v1/StatefulSet', 'apps/v1/DaemonSet']
 const REVISION = 'deployment.kubernetes.io/revision'
 const MAX_JOB_NAME = 63
+const REVISIONS_POLL_MS = 30000
 export const PODS_CAVEAT =
   'Undo cannot bring back stopped pods or the files in their containers and emptyDir volumes. It starts new pods.'
 const DELETE_CAVEATS = {
@@ -58,7 +59,7 @@ function actionsOf({ apiVersion, kind, metadata, spec = {} }) {
   }
   if (ROLLED_OUT.includes(type)) {
     add('Restart', { action: 'restart' }, { caveat: PODS_CAVEAT })
-    add('Roll back', { action: 'rollback', revision: 0 }, { Form: Revisions, caveat: PODS_CAVEAT })
+    add('Roll back', { action: 'rollback', revision: 0 }, { Form: Revisions, check: checkRevision, caveat: PODS_CAVEAT })
   }
   if (type === 'batch/v1/CronJob') {
     const suffix = `-manual-${Date.now().toString(36).slice(-6)}`
@@ -90,6 +91,8 @@ function actionsOf({ apiVersion, kind, metadata, spec = {} }) {
 // An empty field must not count as zero replicas.
 const checkReplicas = ({ replicas }) => (Number.isInteger(replicas) ? '' : 'Enter a whole number of replicas, 0 or more.')
 
+const checkRevision = ({ revision }) => (revision ? '' : 'No revision is selected.')
+
 const Replicas = ({ request, update }) =>
   html`<label>Replicas <input
     type="number" min="0" autofocus value=${request.replicas}
@@ -120,13 +123,20 @@ async function earlierRevisions({ kind, namespace, uid }) {
     .slice(1)
 }
 
-function Revisions({ request, update }) {
-  const { value: revisions = [] } = useLoaded(() => earlierRevisions(request), [])
+// The request names the revision that is shown. It stays the same if the history changes while the dialog is open.
+function Revisions({ request, update, forecast }) {
+  const { value: revisions, message } = usePolled(() => earlierRevisions(request), [forecast?.basis], REVISIONS_POLL_MS)
+  const { revision } = request
+  useEffect(() => {
+    if (!revision && revisions?.length) update({ revision: revisions[0].number })
+  }, [revision, revisions])
+  if (!revisions?.length) return html`<${Note}>${message || (revisions ? 'There is no earlier revision.' : 'Loading…')}<//>`
+  const isListed = revisions.some(({ number }) => number === revision)
   return html`<label>Revision <select onChange=${(event) => update({ revision: Number(event.target.value) })}>
+    ${revision > 0 && !isListed && html`<option value=${revision} selected>${revision}: no longer an earlier revision</option>`}
     ${revisions.map(
       ({ number, images, created }) =>
-        html`<option value=${number}>${number}: ${images}, created ${span(store.now() - created)} ago</option>`,
+        html`<option key=${number} value=${number} selected=${number === revision}>${number}: ${images}, created ${span(store.now() - created)} ago</option>`,
     )}
-    ${!revisions.length && html`<option value="0">The previous revision</option>`}
   </select></label>`
 }

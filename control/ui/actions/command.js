@@ -4,7 +4,7 @@ import { html, useState } from '../vendor/htm-preact.js'
 import { local } from '../api.js'
 import { CommandLine, Mark, save, useLoaded } from '../parts.js'
 import { acted } from '../store.js'
-import { Problem, openDialog } from './dialog.js'
+import { LOST, Problem, openDialog } from './dialog.js'
 
 const TYPING_MS = 150
 
@@ -42,7 +42,7 @@ function CommandSteps({
       const { run } = await local('command', { command, parameters, dryRun: false })
       while (latest.exitCode === null) setState((latest = { run, ...(await local('output', { run })) }))
     } catch ({ code, message }) {
-      setState({ ...latest, error: code ? message : 'The connection to `steer ui` was lost. Check whether the change was made.' })
+      setState({ ...latest, error: code ? message : LOST })
     }
     acted()
   }

@@ -8,6 +8,8 @@ import { acted, store } from '../store.js'
 const TYPING_MS = 400 // a forecast starts a process on a member, so it waits until the parameters are settled
 const EFFECT_LEVELS = { refused: 'bad', 'at risk': 'bad', removed: 'warn', pending: 'warn', 'not ready': 'warn' }
 const UNDO_VERBS = { change: 'revert', create: 'recreate', delete: 'delete', none: 'keep' }
+const CHANGED = 'Nothing was done, because the cluster has changed. Check this again before you confirm.'
+export const LOST = 'The connection to `steer ui` was lost. Check whether the change was made.'
 export const VOLUME_CAVEAT = 'Undo brings back the data of a deleted claim only while that data is in the trash.'
 
 export const canAct = () => Boolean(about.canAct) && !store.past
@@ -19,7 +21,7 @@ export const openDialog = (props) => show(props)
 
 // action: { title, verb, request, Form?, check?, caveat?, dangerous?, irreversible?, onDone?, outcome? }. `request` is what `steer ui` performs (see
 // dashboardactions.py), `Form` edits it, `check` finds a mistake in it, and `caveat` says what an undo cannot bring back.
-// `outcome` is shown after the action has succeeded.
+// `outcome` is shown after the action has succeeded. A confirmation carries the `basis` of the forecast that is shown.
 export const openAction = (action) => show({ View: ActionSteps, action })
 
 export const openUndo = (revision) => show({ View: UndoSteps, revision })
@@ -61,16 +63,23 @@ function ActionSteps({ action, close }) {
   const [result, setResult] = useState(null)
   const [busy, setBusy] = useState(false)
   const mistake = check?.(request)
-  const forecast = useLoaded(
+  const [renewed, setRenewed] = useState(null) // { request, value }: the forecast with which a confirmation was refused
+  const loaded = useLoaded(
     async () => (mistake ? { error: mistake } : local('forecast', request)),
     [request],
     request === action.request ? 0 : TYPING_MS,
   )
-  const perform = async () => {
+  const forecast = renewed?.request === request ? renewed : loaded
+  const isAllowed = !busy && (forecast.value ? !forecast.value.error : Boolean(forecast.message))
+  const perform = async (event) => {
+    event.preventDefault()
+    if (!isAllowed) return
     setBusy(true)
-    const outcome = await local('perform', request).catch((error) => ({
-      error: error.code ? error.message : 'The connection to `steer ui` was lost. Check whether the change was made.',
+    const outcome = await local('perform', { ...request, basis: forecast.value?.basis }).catch((error) => ({
+      error: error.code ? error.message : LOST,
     }))
+    setBusy(false)
+    if (outcome.changed) return setRenewed({ request, value: outcome.changed })
     setResult(outcome)
     acted()
     if (!outcome.error) onDone?.()
@@ -95,12 +104,13 @@ function ActionSteps({ action, close }) {
         ${result.revision > 0 && !action.irreversible && html`<button type="button" onClick=${() => openUndo(result.revision)}>Undo</button>`}
         <button type="button" class="primary" onClick=${close}>Close</button>
       </footer>`
-  const isAllowed = forecast.value ? !forecast.value.error : Boolean(forecast.message)
+  const update = (fields) => setRequest({ ...request, ...fields })
   return html`${heading}
-    <div class="body" aria-busy=${busy}>
+    <form class="body" id="action" aria-busy=${busy} onSubmit=${perform}>
+      <${Problem} text=${forecast === renewed && CHANGED} />
       ${
         Form &&
-        html`<fieldset disabled=${busy}><${Form} request=${request} update=${(fields) => setRequest({ ...request, ...fields })} /></fieldset>`
+        html`<fieldset disabled=${busy}><${Form} request=${request} update=${update} forecast=${forecast.value} /></fieldset>`
       }
       <section aria-label="Forecast" tabindex="0">
         <h2>Forecast <small>from a simulation on a copy of the cluster</small></h2>
@@ -113,10 +123,10 @@ function ActionSteps({ action, close }) {
         }
       </section>
       ${undoLimit}
-    </div>
+    </form>
     <footer>
       <button type="button" disabled=${busy} onClick=${close}>Cancel</button>
-      <button type="button" class=${dangerous ? 'danger' : 'primary'} disabled=${busy || !isAllowed} onClick=${perform}>
+      <button form="action" class=${dangerous ? 'danger' : 'primary'} disabled=${!isAllowed}>
         ${busy ? 'Working…' : forecast.message ? `${verb} without a forecast` : verb}
       </button>
     </footer>`
@@ -156,12 +166,12 @@ function UndoSteps({ revision, close }) {
   const plan = useLoaded(() => local('undo', { revision, dryRun: true }), [revision])
   const [result, setResult] = useState(null)
   const [busy, setBusy] = useState(false)
-  const { steps = [], losses = [], hiddenLosses, forecastError, confirmation } = result || plan.value || {}
-  const isOpen = !result || Boolean(confirmation) // the losses may have changed since they were shown
+  const { steps = [], losses = [], hiddenLosses, forecastError, confirmation, basis } = result?.changed || result || plan.value || {}
+  const isOpen = !result || Boolean(result.changed || confirmation) // the member also checks that the losses are the same
   const undo = async () => {
     setBusy(true)
-    const request = { revision, dryRun: false, confirm: confirmation }
-    setResult(await local('undo', request).catch((error) => ({ message: error.message })))
+    const request = { revision, dryRun: false, confirm: confirmation, basis }
+    setResult(await local('undo', request).catch((error) => ({ message: error.code ? error.message : LOST })))
     setBusy(false)
     acted()
   }
@@ -169,7 +179,7 @@ function UndoSteps({ revision, close }) {
   const hasWork = steps.some((step) => step.action !== 'none')
   return html`<h1 id="dialog-title">Undo change ${revision}</h1>
     <div class="body" aria-busy=${busy}>
-      <${Problem} text=${result?.message || plan.message} />
+      <${Problem} text=${result?.message || plan.message || (result && isOpen && CHANGED)} />
       ${!plan.value && !plan.message && html`<p class="faint" role="status">Checking…</p>`}
       <ul class="effects">
         ${steps.map(
@@ -186,7 +196,6 @@ function UndoSteps({ revision, close }) {
         confirmation &&
         html`<section aria-label="Losses">
           <h2>This undo ${forecastError ? 'may delete' : 'deletes'} data or other objects</h2>
-          <${Problem} text=${result && 'Nothing was undone, because this list has changed. Check it again.'} />
           <ul class="effects">
             ${losses.map(
               ({ object, reason }) => html`<li>
@@ -203,7 +212,7 @@ function UndoSteps({ revision, close }) {
       ${result?.undoneBy > 0 && !result.done && html`<${Problem} text="The change was only partly undone." />`}
       ${
         plan.value &&
-        !result &&
+        isOpen &&
         !hasWork &&
         !hasConflicts &&
         !steps.some((step) => step.error) &&

@@ -5,27 +5,49 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from playwright.sync_api import Locator, Page
+from playwright.sync_api import Browser, Locator, Page
 
 from steersman.document import Document
 from steersman.testing import Cluster
 from tests.interruptions import run
-from tests.support.browser import new_page, steer_ui
-from tests.support.patience import wait_until
+from tests.support.browser import record_faults, steer_ui
+from tests.support.patience import PATIENCE_S, wait_until
 
 WEB = "object/apps/v1/deployments/shop/web"
 SETTINGS = "object/core/v1/configmaps/shop/settings"
+
+
+class Dashboards:
+    """One `steer ui` for each user. Its URL signs in only once, so later pages get the first page's session."""
+
+    def __init__(self, kubeconfig: Path, processes: ExitStack) -> None:
+        self._kubeconfig = kubeconfig
+        self._processes = processes
+        self._sessions: dict[str, tuple[str, str]] = {}
+
+    def open(self, page: Page, user: str) -> None:
+        if user in self._sessions:
+            url, storage = self._sessions[user]
+            page.add_init_script(f"for (const entry of {storage}) sessionStorage.setItem(...entry)")
+        else:
+            url = self._processes.enter_context(steer_ui(self._kubeconfig, *(["--as", user] if user else [])))
+        page.goto(url)
+        page.get_by_role("navigation", name="Views").wait_for()
+        storage = page.evaluate("JSON.stringify(['key', 'about'].map((name) => [name, sessionStorage.getItem(name)]))")
+        self._sessions[user] = url.partition("#")[0], storage
 
 
 @dataclass
 class Shop:
     cluster: Cluster
     folder: Path
+    browser: Browser
+    dashboards: Dashboards
 
     def steer(self, *commands: str) -> None:
         """Run commands as the administrator. `{folder}` is the test's directory."""
@@ -59,11 +81,19 @@ class Shop:
         wait_until(is_settled, "the namespace has settled")
 
     @contextmanager
-    def browser(self, user: str = "") -> Iterator[Page]:
-        with steer_ui(self.cluster.kubeconfig, *(["--as", user] if user else [])) as url, new_page() as page:
-            page.goto(url)
-            page.get_by_role("navigation", name="Views").wait_for()
-            yield page
+    def page(self, user: str = "") -> Iterator[Page]:
+        """Yield a page that is signed in, and check that it had no faults."""
+        faults: list[str] = []
+        with self.browser.new_context() as context:
+            context.set_default_timeout(PATIENCE_S * 1000)
+            page = context.new_page()
+            record_faults(page, faults)
+            try:
+                self.dashboards.open(page, user)
+                yield page
+            finally:
+                print(faults, page.url, page.locator("body").inner_text())  # for the report of a failure
+        assert not faults
 
 
 def go(page: Page, address: str) -> None:

@@ -215,7 +215,7 @@ async def test_an_edit_keeps_others_changes_and_refuses_to_overwrite_them(rest: 
         await set_elsewhere(mine="raced")
         await dialog.get_by_role("button", name="Save").click()
         await dialog.get_by_text("data.mine changed in the cluster while you were editing").wait_for()
-        await dialog.get_by_role("button", name="Close").click()
+        await dialog.get_by_role("button", name="Cancel").click()
         await set_elsewhere(mine="old")
         await review(MARKUP, "twice\n  mine: new")
         await dialog.get_by_text("Warning:").wait_for()

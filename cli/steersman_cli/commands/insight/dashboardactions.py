@@ -50,6 +50,11 @@ class _Action(msgspec.Struct, frozen=True, kw_only=True, rename="camel", tag_fie
 
     namespace: str = ""
 
+    @property
+    def recreated(self) -> str:
+        """The object that the action creates again if it deletes it, for `forecast_rows`."""
+        return ""
+
     async def check(self, session: Session, client: AsyncClient) -> None:
         """Refuse the change for a reason that objects do not show. Raises ApiError, click.ClickException."""
 
@@ -89,6 +94,10 @@ class Fix(_Action, frozen=True, tag="fix"):
     """`steer why --fix`."""
 
     patch: Patch
+
+    @property
+    def recreated(self) -> str:
+        return label_of(self.patch.object.api_version, self.patch.object.kind, self.patch.object.name)
 
     async def perform(self, client: AsyncClient) -> list[str]:
         return [*await apply_fix(client, self.patch), *(f"{RESTART_NEEDED} {step}" for step in self.patch.next_steps)]

@@ -1,7 +1,7 @@
 """The requests that `steer ui` answers itself, because the REST API has no equivalent.
 
     POST /ui/local/forecast   what an action would do
-    POST /ui/local/perform    carry out an action
+    POST /ui/local/perform    carry out an action, unless its forecast has changed: see `dashboardconfirmation`
     POST /ui/local/outcome    whether the fix of an answer has removed its problem
     POST /ui/local/undo       revert a change, or plan that
     POST /ui/local/list       images, users, backups or volumes, as `steer … list -o json` prints them
@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, NamedTuple
 
 import click
 import msgspec
@@ -28,6 +28,7 @@ from steersman.simulation import simulate
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.insight.dashboardactions import Action
 from steersman_cli.commands.insight.dashboardcommands import Run, arguments_of, command_line, start_steer
+from steersman_cli.commands.insight.dashboardconfirmation import Guard, Versions, basis_of, basis_of_undo
 from steersman_cli.commands.insight.fix import outcome
 from steersman_cli.commands.insight.undo import with_time_to_simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
@@ -45,6 +46,20 @@ class _Undo(msgspec.Struct, frozen=True, rename="camel"):
     revision: int
     dry_run: bool
     confirm: str = ""
+
+
+class _Confirmation(msgspec.Struct, frozen=True):
+    """What a confirmation has besides the parameters. `basis` is None if the user has confirmed without a forecast."""
+
+    basis: str | None = None
+
+
+class _Simulated(NamedTuple):
+    """An action's forecast for the dashboard, and the state that the simulation began with."""
+
+    forecast: Document
+    versions: Versions
+    revision: int
 
 
 class _Listing(msgspec.Struct, frozen=True):
@@ -81,13 +96,13 @@ class DashboardCalls:
             if self.read_only:
                 raise ApiError("Forbidden", "the dashboard is read-only: start `steer ui` without --read-only")
             if name == "forecast":
-                return await self._forecast(msgspec.json.decode(body, type=Action))
+                return (await self._simulate(msgspec.json.decode(body, type=Action))).forecast
             if name == "perform":
-                return await self._perform(msgspec.json.decode(body, type=Action))
+                return await self._perform(msgspec.json.decode(body, type=Action), _confirmation(body))
             if name == "outcome":
                 return await self._outcome(msgspec.json.decode(body, type=Answer))
             if name == "undo":
-                return await self._undo(msgspec.json.decode(body, type=_Undo))
+                return await self._undo(msgspec.json.decode(body, type=_Undo), _confirmation(body))
             if name == "command":
                 return await self._command(msgspec.json.decode(body, type=_Command))
             if name == "output":
@@ -123,30 +138,38 @@ class DashboardCalls:
             run.interrupt()
         return await run.state()
 
-    async def _forecast(self, action: Action) -> Document:
+    async def _simulate(self, action: Action) -> _Simulated:
         async with self._simulating, self._session.connect() as client, simulate(client) as copy:
-            outcome = await _attempt(action, self._session, copy.client)
+            guard = Guard(copy.client)
+            outcome = await _attempt(action, self._session, guard.client())
             forecast = await copy.foretell()
-        return outcome | {
-            "effects": list(forecast_rows(forecast, action.namespace)),
+        shown = outcome | {
+            "effects": list(forecast_rows(forecast, action.namespace, action.recreated)),
             "fields": [
                 [{"path": change.path, "before": change.before, "after": change.after} for change in thing.changes]
                 for thing in forecast.changed
             ],
             "hidden": forecast.hidden,
             "assumptions": list(forecast.assumptions),
+            "basis": basis_of(forecast, guard.versions, outcome["error"]),
         }
+        return _Simulated(shown, guard.versions, forecast.revision)
 
-    async def _perform(self, action: Action) -> Document:
-        """Perform an action, and return its outcome with the `revision` that undo needs.
+    async def _perform(self, action: Action, confirmation: _Confirmation) -> Document:
+        """Perform an action, and return its outcome with the `revision` that undo needs, or else its new forecast.
 
         An action that fails halfway has both an error and a revision.
         """
+        simulated = _Simulated({}, {}, 0)
+        if confirmation.basis is not None:
+            simulated = await self._simulate(action)
+            if simulated.forecast["basis"] != confirmation.basis:
+                return {"changed": simulated.forecast}
         async with self._session.connect() as client:
             assert isinstance(client.transport, CommandTransport)
             about_git: list[str] = []
             client.transport.warn = about_git.extend
-            outcome = await _attempt(action, self._session, client)
+            outcome = await _attempt(action, self._session, Guard(client, simulated.versions, simulated.revision).client())
             said = "\n".join(outcome["warnings"])  # most actions warn by themselves, also in their forecast
             outcome["warnings"] += [warning for warning in about_git if warning.partition(": ")[2] not in said]
             return outcome | {"revision": client.transport.first_revision}
@@ -156,13 +179,18 @@ class DashboardCalls:
             is_gone, answer = await outcome(client, before, timeout=0)
         return {"isGone": is_gone, "answer": answer.to_dict()}
 
-    async def _undo(self, undo: _Undo) -> Document:
+    async def _undo(self, undo: _Undo, confirmation: _Confirmation) -> Document:
         session = with_time_to_simulate(self._session)
         async with session.connect() as client:
             change = pb.ChangeName(revision=undo.revision)
-            return (
-                await client.undo(change, dry_run=undo.dry_run, confirm=undo.confirm, timeout=session.timeout)
-            ).to_dict()
+            if undo.dry_run or confirmation.basis is not None:
+                plan = await client.undo(change, dry_run=True, timeout=session.timeout)
+                shown = plan.to_dict() | {"basis": basis_of_undo(plan)}
+                if undo.dry_run:
+                    return shown
+                if shown["basis"] != confirmation.basis:
+                    return {"changed": shown}
+            return (await client.undo(change, confirm=undo.confirm, timeout=session.timeout)).to_dict()
 
     async def _list(self, listing: _Listing) -> Any:
         """Return the output of a `steer … list` command.
@@ -184,6 +212,10 @@ class DashboardCalls:
         if process.returncode:
             raise ApiError("BadRequest", errors.decode(errors="replace").strip().removeprefix("error: "))
         return msgspec.json.decode(output)
+
+
+def _confirmation(body: bytes) -> _Confirmation:
+    return msgspec.json.decode(body, type=_Confirmation)
 
 
 async def _attempt(action: Action, session: Session, client: AsyncClient) -> Document:

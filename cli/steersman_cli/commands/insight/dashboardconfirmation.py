@@ -14,8 +14,8 @@ import hashlib
 import json
 import re
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
-from typing import Any, Final, NamedTuple
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple, cast
 
 import click
 from google.protobuf.message import Message
@@ -23,12 +23,15 @@ from google.protobuf.message import Message
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.transport import DEFAULT_TIMEOUT_S, Duplex
+from steersman.transport import DEFAULT_TIMEOUT_S, Transport
+from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1.simulation_pb2 import Forecast
 from steersman_cli.framework.session import label_of
 
-TIME_OR_UID: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+TIME_OR_UID: Final = re.compile(
+    r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
+)
 
 
 class Target(NamedTuple):
@@ -69,8 +72,18 @@ class Guard:
         self._revision = revision
         self.versions: dict[Target, Version | None] = {}  # of the objects that have been written
 
+    def client(self) -> AsyncClient:
+        """Return a client whose requests pass through this guard."""
+        return self._client.over(cast(Transport, self))
+
     async def unary(
-        self, service: str, method: str, request: Message, *, timeout: float = DEFAULT_TIMEOUT_S, idempotent: bool = True
+        self,
+        service: str,
+        method: str,
+        request: Message,
+        *,
+        timeout: float = DEFAULT_TIMEOUT_S,
+        idempotent: bool = True,
     ) -> Any:
         targets = [target for target in _targets(request) if target not in self.versions]
         versions = {target: await self._check(target) for target in targets}
@@ -78,17 +91,8 @@ class Guard:
         self.versions |= versions  # after a conflict, the next attempt is checked again
         return answer
 
-    def stream(self, service: str, method: str, request: Message) -> AsyncIterator[Any]:
-        return self._client.transport.stream(service, method, request)
-
-    def duplex(self, service: str, method: str) -> Duplex:
-        return self._client.transport.duplex(service, method)
-
-    async def pause(self, seconds: float) -> bool:
-        return await self._client.pause(seconds)
-
-    async def close(self) -> None:
-        """Do nothing: the connection belongs to the client."""
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._client.transport, name)
 
     async def _check(self, target: Target) -> Version | None:
         try:
@@ -106,14 +110,23 @@ class Guard:
         return version
 
 
-def basis_of(forecast: Forecast, versions: Versions, warnings: Iterable[str]) -> str:
+def basis_of(forecast: Forecast, versions: Versions, error: str) -> str:
     """Return the basis of an action's forecast. `versions` are those of its `Guard`."""
     written = [version for version in versions.values() if version is not None]
     effects = Counter(_effects(forecast, {version.label for version in written}))
-    return digest_of([sorted(effects.items()), sorted(written), sorted(warnings)])
+    return _digest([sorted(effects.items()), sorted(written), bool(error)])
 
 
-def digest_of(facts: Any) -> str:
+def basis_of_undo(plan: Undoing) -> str:
+    """Return the basis of an undo's plan. The member itself refuses to revert a field that has changed since."""
+    steps = [
+        (step.object.kind, step.object.namespace, step.object.name, step.action, step.fields, bool(step.conflicts))
+        for step in plan.steps
+    ]
+    return _digest([steps, plan.confirmation])
+
+
+def _digest(facts: Any) -> str:
     return hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()
 
 
@@ -145,7 +158,9 @@ def _label(thing: Forecast.Thing) -> str:
 def _version_of(document: Document) -> Version:
     metadata = document["metadata"]
     content = {field: value for field, value in document.items() if field not in ("metadata", "status")}
-    return Version(label_of(document["apiVersion"], document["kind"], metadata["name"]), digest_of([metadata["uid"], content]))
+    return Version(
+        label_of(document["apiVersion"], document["kind"], metadata["name"]), _digest([metadata["uid"], content])
+    )
 
 
 def _targets(request: Any) -> Iterator[Target]:
@@ -154,8 +169,8 @@ def _targets(request: Any) -> Iterator[Target]:
         for write in request.writes:
             yield from _targets(getattr(write, write.WhichOneof("write")))
     elif isinstance(request, pb.PatchRequest | pb.DeleteRequest):
-        kind = request.type
-        yield Target(f"{kind.api_version}/{kind.kind}" if kind.kind else kind.resource, request.namespace, request.name)
+        kind = f"{request.type.api_version}/{request.type.kind or request.type.resource}".removeprefix("/")
+        yield Target(kind, request.namespace, request.name)
     elif isinstance(request, pb.ApplyRequest | pb.UpdateRequest):
         document = json.loads(request.object.json)
         metadata = document.get("metadata") or {}
