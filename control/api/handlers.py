@@ -128,9 +128,9 @@ class Handlers:
         """Explain an object's state."""
         return await guarded((await self._reasons()).why(request, caller))
 
-    async def changes(self, request: pb.ChangesRequest, caller: Caller) -> pb.ChangesResponse:
-        """List the recent changes that users made."""
-        return await guarded((await self._reasons()).changes(request, caller))
+    async def changes(self, request: pb.ChangesRequest, caller: Caller, at: str = "") -> pb.ChangesResponse:
+        """List the recent changes that users made, up to the point in time `at`."""
+        return await guarded((await self._reasons()).changes(request, caller, at))
 
     async def problems(self, request: pb.ProblemsRequest, caller: Caller) -> pb.ProblemsResponse:
         """List the records of problems."""

@@ -16,8 +16,9 @@ tabs.onmessage = ({ data }) => {
 }
 
 export class ApiError extends Error {
-  constructor(code, message) {
+  constructor(code, message, reason = '') {
     super(message)
+    this.reason = reason // Kubernetes' reason. The refusals of `steer ui` itself have none.
     this.code = code // the HTTP status, or 0 if there was no response
   }
 }
@@ -63,17 +64,17 @@ async function send(path, options) {
     response = await fetch(path, { cache: 'no-cache', ...options })
   } catch (error) {
     if (error.name === 'AbortError') throw error
-    throw new ApiError(0, 'Cannot reach the cluster.')
+    throw new ApiError(0, error.name === 'TimeoutError' ? 'The cluster does not answer.' : 'Cannot reach the cluster.')
   }
   if (response.ok) return response
   const text = await response.text()
-  let message = text
+  let status = {}
   try {
-    message = JSON.parse(text).message || text
+    status = JSON.parse(text) || {}
   } catch {
     // not JSON, such as a proxy's error page
   }
-  throw new ApiError(response.status, message || `HTTP ${response.status}`)
+  throw new ApiError(response.status, status.message || text || `HTTP ${response.status}`, status.reason)
 }
 
 export const ask = (path, { accept = 'application/json', signal } = {}) =>
@@ -82,7 +83,7 @@ export const ask = (path, { accept = 'application/json', signal } = {}) =>
 export const get = async (path, options) => (await ask(path, options)).json()
 
 // Calls that exist only for the dashboard: see control/api/rest/ui.py.
-export const call = (name, params = {}) => get(`api/${name}?${new URLSearchParams(params)}`)
+export const call = (name, params = {}, options = {}) => get(`api/${name}?${new URLSearchParams(params)}`, options)
 
 // What `steer ui` answers itself: see cli/steersman_cli/commands/insight/dashboardcalls.py.
 export const local = async (name, body) =>

@@ -1,8 +1,8 @@
 // The recent changes by users. All writes of one command count as one change.
 
 import { html } from './vendor/htm-preact.js'
-import { get } from './api.js'
-import { Age, Section, usePolled } from './parts.js'
+import { call } from './api.js'
+import { Age, Note, Section, usePolled } from './parts.js'
 import { hrefOfText } from './route.js'
 import { store } from './store.js'
 
@@ -10,15 +10,14 @@ const MAX_CHANGES = 5
 const POLL_MS = 15000
 
 export function Changes() {
-  const query = new URLSearchParams({ limit: MAX_CHANGES, namespace: store.namespace })
-  const { value: changes = [] } = usePolled(() => get(`/changes?${query}`), [store.namespace], POLL_MS)
-  const now = store.now()
-  const visible = changes.filter(({ time }) => Date.parse(time) <= now)
+  const query = { limit: MAX_CHANGES, namespace: store.namespace, at: store.past?.revision || '' }
+  const { value: changes = [], message } = usePolled(() => call('changes', query), [query.namespace, query.at], POLL_MS)
+  if (message) return html`<${Section} title="Recent changes by users"><${Note}>${message}<//><//>`
   return (
-    visible.length > 0 &&
+    changes.length > 0 &&
     html`<${Section} title="Recent changes by users">
       <ol class="latest">
-        ${visible.map(
+        ${changes.map(
           (change) => html`<li key=${change.revision}>
             <${Age} since=${Date.parse(change.time)} />
             ${change.object

@@ -1,9 +1,8 @@
 // Data derived from the objects: the pods of nodes and workloads, Service endpoints and the search index.
 
-import { discovery } from './discovery.js'
+import { namesOf } from './discovery.js'
 import { worst } from './health.js'
 import { compareText } from './sorting.js'
-import { store } from './store.js'
 
 const grouped = (items, keyOf) => {
   const groups = new Map()
@@ -145,24 +144,26 @@ const SEARCHED = ['nodes', 'services', 'ingresses', 'pods', 'namespaces']
 // An object with the text that the search looks through.
 function searchEntry(object) {
   const labels = Object.entries(object.labels).map(([key, value]) => `${key}=${value}`)
-  const { kind, namespace, name, address, word, image, outside = [] } = object
+  const { kind, namespace, name, address, word, image, outside = [], routes = [] } = object
+  const urls = routes.map((route) => route.url)
   return {
     object,
     name: name.toLowerCase(),
-    text: [kind, namespace, name, address, word, image, ...outside, ...labels].join(' ').toLowerCase(),
+    text: [kind, namespace, name, address, word, image, ...outside, ...urls, ...labels].join(' ').toLowerCase(),
   }
 }
 
 let others = { objects: null, entries: [] }
 
 function index(view) {
-  if (others.objects !== discovery.objects) others = { objects: discovery.objects, entries: discovery.objects.map(searchEntry) }
+  const { objects } = namesOf(view)
+  if (others.objects !== objects) others = { objects, entries: objects.map(searchEntry) }
   const followed = view.derive('index', [...SEARCHED, 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs'], () =>
     ['deployments', 'statefulSets', 'daemonSets', 'cronJobs', 'jobs', ...SEARCHED]
       .flatMap((kind) => view.list(kind))
       .map(searchEntry),
   )
-  return view === store.live ? followed.concat(others.entries) : followed
+  return followed.concat(others.entries)
 }
 
 // Objects in which every word occurs: those whose names begin with the first one come first.

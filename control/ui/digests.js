@@ -37,7 +37,7 @@ export function pod(object) {
     runs: Object.fromEntries(
       [...states, ...(status.initContainerStatuses || [])].map(({ name, containerID, state }) => [
         name,
-        { id: containerID, running: Boolean(state?.running) },
+        { id: containerID, running: Boolean(state?.running), started: Date.parse((state?.running || state?.terminated)?.startedAt) },
       ]),
     ),
     uses: summary.uses,

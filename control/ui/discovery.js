@@ -1,7 +1,7 @@
 // The kinds that the cluster serves, custom ones too, and the names of their objects for the search.
 
 import { get } from './api.js'
-import { changed, scope, store } from './store.js'
+import { changed, revisionQuery, scope, store } from './store.js'
 
 const DISCOVERY = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList'
 export const METADATA = 'application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io'
@@ -10,8 +10,7 @@ const PARALLEL_LISTS = 4 // a browser has six connections, and the page needs so
 const NOT_SEARCHED = /^(events|componentstatuses)$|metrics\.k8s\.io$/ // plurals and groups
 
 // kinds: [{ group, version, plural, kind, namespaced }], each in its preferred version.
-// objects: those of the kinds that the store does not follow.
-export const discovery = { kinds: [], message: '', objects: [], searching: false }
+export const discovery = { kinds: [], message: '' }
 
 export async function discover() {
   try {
@@ -60,25 +59,38 @@ export async function listKind({ group, version, plural, namespaced }, query = '
   }
 }
 
-let searched = { time: 0, namespace: '' }
+const namesByView = new WeakMap()
 
-// Read the names and labels of all objects that the store does not follow. Kinds that the user may not list are skipped.
-export async function loadNames() {
-  const isFresh = Date.now() - searched.time < NAMES_FRESH_MS && searched.namespace === store.namespace
-  if (discovery.searching || isFresh) return
-  discovery.searching = true
-  searched = { time: Date.now(), namespace: store.namespace }
+// The objects of the kinds that the store does not follow. `message` says why some may be missing.
+export function namesOf(view) {
+  if (!namesByView.has(view)) namesByView.set(view, { objects: [], searching: false, message: '', time: 0, namespace: '' })
+  return namesByView.get(view)
+}
+
+// Read the names and labels for `namesOf`, in all namespaces. Kinds that the user may not list are skipped.
+export async function loadNames(view) {
+  const names = namesOf(view)
+  const namespace = view.of.pods.limited ? scope() : ''
+  const isFresh = Date.now() - names.time < NAMES_FRESH_MS && names.namespace === namespace
+  if (names.searching || isFresh || (view !== store.live && !view.revision)) return
+  Object.assign(names, { searching: true, message: '', time: Date.now(), namespace })
   await discover()
-  const followed = new Set(Object.values(store.live.of).map(({ root, plural }) => `${root}/${plural}`))
+  const followed = new Set(Object.values(view.of).map(({ root, plural }) => `${root}/${plural}`))
   const queue = discovery.kinds.filter(
     ({ group, version, plural }) =>
       !followed.has(apiPath([group, version, plural])) && !NOT_SEARCHED.test(plural) && !NOT_SEARCHED.test(group),
   )
+  const skip = (kind, { code, message }) => {
+    if (code === 403) names.message ||= 'Only the objects that you may list were searched.'
+    else if (code !== 404) names.message = `${kind.kind} objects were not searched: ${message}`
+    return {}
+  }
   const work = async () => {
     for (let kind; (kind = queue.shift());) {
-      const { items } = await listKind(kind, '', METADATA).catch(() => ({}))
+      const query = view.revision ? revisionQuery(view.revision) : ''
+      const { items } = await listKind(kind, query, METADATA, '').catch((error) => skip(kind, error))
       const apiVersion = kind.group === 'core' ? kind.version : `${kind.group}/${kind.version}`
-      discovery.objects = discovery.objects
+      names.objects = names.objects
         .filter((object) => object.kind !== kind.kind || object.apiVersion !== apiVersion)
         .concat(
           (items || []).map(({ metadata: { name, namespace = '', labels = {}, uid } }) => ({
@@ -94,6 +106,6 @@ export async function loadNames() {
     }
   }
   await Promise.all(Array.from({ length: PARALLEL_LISTS }, work))
-  discovery.searching = false
+  names.searching = false
   changed()
 }

@@ -2,12 +2,17 @@
 
 import { html, useEffect, useRef, useState } from './vendor/htm-preact.js'
 import { search } from './cluster.js'
-import { discovery, loadNames } from './discovery.js'
+import { loadNames, namesOf } from './discovery.js'
 import { List, NAME } from './list.js'
 import { href, hrefOf } from './route.js'
+import { store } from './store.js'
 
 const MAX_SUGGESTIONS = 10
-const NO_RESULTS = 'No matching kind, name, label or address.'
+
+function noResults(view) {
+  const { searching, message, namespace } = namesOf(view)
+  return searching ? 'Searching…' : `No matching kind, name, label or address${namespace && ` in namespace ${namespace}`}. ${message}`
+}
 
 export function Finder({ view }) {
   const [text, setText] = useState('')
@@ -42,7 +47,7 @@ export function Finder({ view }) {
       go(
         suggestions[chosen]
           ? hrefOf(suggestions[chosen])
-          : suggestions.length === 1 && !discovery.searching
+          : suggestions.length === 1 && !namesOf(view).searching
             ? hrefOf(suggestions[0])
             : href(['search', text.trim()]),
       )
@@ -69,27 +74,27 @@ export function Finder({ view }) {
       autocomplete="off"
       spellcheck=${false}
       value=${text}
-      onFocus=${() => (setOpen(true), loadNames())}
+      onFocus=${() => (setOpen(true), loadNames(view))}
       onInput=${(event) => (setText(event.target.value), setChosen(-1), setOpen(true))}
       onKeyDown=${onKeyDown}
     />
     ${
       open &&
       text.trim() &&
-      html`<ul id="found" role="listbox" aria-label="Search results">
+      html`<ul id="found" role="listbox" aria-label="Search results" onMouseDown=${(event) => event.preventDefault()}>
       ${suggestions.map(
         (object, index) => html`<li
           id=${`found-${index}`}
           role="option"
           aria-selected=${index === chosen}
-          onPointerDown=${(event) => (event.preventDefault(), go(hrefOf(object)))}
+          onClick=${() => go(hrefOf(object))}
         >
           <span class="faint">${object.kind}</span>
           <span class="name">${object.namespace && html`<span class="faint">${object.namespace}/</span>`}${object.name}</span>
         </li>`,
       )}
       <li class="faint" role="presentation">
-        ${all.length > MAX_SUGGESTIONS ? `Press Enter to show all ${all.length}` : discovery.searching ? 'Searching…' : all.length ? '' : NO_RESULTS}
+        ${all.length > MAX_SUGGESTIONS ? `Press Enter to show all ${all.length}` : all.length && !namesOf(view).searching ? '' : noResults(view)}
       </li>
     </ul>`
     }
@@ -104,9 +109,9 @@ const COLUMNS = [
 ]
 
 export function Found({ view, text }) {
-  useEffect(() => void loadNames(), [text])
+  useEffect(() => void loadNames(view), [text, view, view.of.pods.limited && store.namespace])
   return html`<${List}
     title=${`“${text}”`} label=${`Search results for ${text}`} rows=${search(view, text)} columns=${COLUMNS}
-    keyOf=${(object) => object.kind + object.uid} empty=${discovery.searching ? 'Searching…' : NO_RESULTS}
+    keyOf=${(object) => object.kind + object.uid} empty=${noResults(view)}
   />`
 }

@@ -12,9 +12,11 @@ import { bytes, decodeBase64, fullTime, span } from './format.js'
 import { List, ageColumn, marked, qualifiedName } from './list.js'
 import { Age, Mark, Name, usePolled } from './parts.js'
 import { href, hrefOf } from './route.js'
-import { store } from './store.js'
+import { revisionQuery, store } from './store.js'
 
 const POLL_MS = 120000 // most of these lists start a process
+const TRASH_POLL_MS = 3000
+const TRASH = apiPath(['storage.steersman.io', 'v1', 'trashedvolumes'])
 const PROJECT_LABEL = 'compose.steersman.io/project'
 const SECRETS = { group: 'core', version: 'v1', plural: 'secrets', namespaced: true }
 const LAST_BACKUP = apiPath(['core', 'v1', 'configmaps', 'kube-system', 'steersman-last-backup'])
@@ -63,9 +65,11 @@ export function Images() {
     rowActions=${actions.imageActions} create=${actions.pullImage()} message=${message} empty=${empty} />`
 }
 
+const pastQuery = () => (store.past ? revisionQuery(store.past.revision).replace('?', '&') : '')
+
 // Helm keeps each revision of a release in a Secret, as gzipped JSON in a second layer of Base64.
 async function releases() {
-  const { items } = await listKind(SECRETS, '?labelSelector=owner%3Dhelm', METADATA)
+  const { items } = await listKind(SECRETS, `?labelSelector=owner%3Dhelm${pastQuery()}`, METADATA)
   const revisions = items.map((item) => item.metadata).sort((a, b) => a.labels.version - b.labels.version)
   const latest = new Map(revisions.map((revision) => [`${revision.namespace}/${revision.labels.name}`, revision]))
   return Promise.all(
@@ -78,7 +82,8 @@ async function releases() {
 }
 
 async function chartOf(namespace, name) {
-  const { data } = await get(apiPath(['core', 'v1', 'secrets', namespace, name]))
+  const { items } = await get(`${apiPath(['core', 'v1', 'secrets', namespace])}?fieldSelector=metadata.name%3D${name}${pastQuery()}`)
+  const [{ data }] = items
   const json = new Blob([decodeBase64(atob(data.release))]).stream().pipeThrough(new DecompressionStream('gzip'))
   return (await new Response(json).json()).chart.metadata
 }
@@ -95,7 +100,7 @@ const RELEASE_COLUMNS = [
 ]
 
 export function Releases() {
-  const { value, message } = usePolled(releases, [store.namespace], POLL_MS)
+  const { value, message } = usePolled(releases, [store.namespace, store.past?.revision], POLL_MS)
   const empty = 'No Helm releases found. Install one with `steer package install` or `helm install`.'
   return html`<${Inventory} title="Helm releases" rows=${value} columns=${RELEASE_COLUMNS} rowActions=${actions.releaseActions} message=${message} empty=${empty} />`
 }
@@ -179,8 +184,20 @@ const TRASH_COLUMNS = [
   },
 ]
 
+// Changes when the trash does. A user of one namespace may list that namespace's part of it, but not watch it.
+async function trashVersion() {
+  let query = ''
+  if (store.live.of.pods.limited) {
+    const { name, uid } = (await get(apiPath(['core', 'v1', 'namespaces', '', store.namespace]))).metadata
+    query = `?${new URLSearchParams({ fieldSelector: `spec.namespace=${name},spec.namespaceUID=${uid}` })}`
+  }
+  const { items } = await get(TRASH + query, { accept: METADATA })
+  return items.map(({ metadata }) => metadata.resourceVersion).join()
+}
+
 export function Trash({ inside }) {
-  const { value, message } = usePolled(() => commandList('volume'), [store.namespace], POLL_MS)
+  const version = usePolled(trashVersion, [], TRASH_POLL_MS).value || ''
+  const { value, message } = usePolled(() => commandList('volume'), [store.namespace, version], POLL_MS)
   const rows = value?.filter(({ deleted, claim }) => deleted && inside({ namespace: claim.split('/')[0] }))
   return html`<${Inventory}
     title="Deleted volumes" rows=${rows} columns=${TRASH_COLUMNS} rowActions=${actions.volumeActions} message=${message} empty="The trash is empty."

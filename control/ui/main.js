@@ -4,6 +4,7 @@ import { html, render, useEffect, useLayoutEffect, useRef, useState } from './ve
 import { about, begin as beginSession, call, signIn } from './api.js'
 import { Dialogs, canAct } from './actions/dialog.js'
 import { ApplyPage } from './actions/editor.js'
+import { NoPast, Outdated, WhileAnswering } from './availability.js'
 import { discover } from './discovery.js'
 import { Finder, Found } from './finder.js'
 import { Icon } from './icons.js'
@@ -17,6 +18,8 @@ import { begin as beginUsage } from './usage.js'
 import { useProblems } from './why.js'
 
 const TICK_MS = 5000 // redraw periodically, to update ages
+const REJECTED = 'The cluster no longer accepts your credentials: they have been revoked, or have expired.'
+const RESTARTED = 'You are signed out, because `steer ui` was started again.'
 
 function Page({ user }) {
   const [, redraw] = useState(0)
@@ -62,12 +65,11 @@ function Page({ user }) {
     document.title = [title, about.cluster || 'Steersman'].filter(Boolean).join(' · ')
   }, [title])
 
-  if (!store.signedIn)
-    return html`<${SignIn} message="You are signed out: \`steer ui\` has stopped, or the token has expired." />`
+  if (store.signedOut) return html`<${SignIn} message=${store.signedOut.reason ? REJECTED : RESTARTED} />`
   const data = store.view
   const inside = (object) => !store.namespace || object.namespace === store.namespace
-  const lost = !store.past && Object.values(data.of).filter((collection) => collection.state === 'lost')
   const content = () => {
+    if (store.past && !store.past.revision) return html`<${NoPast} />`
     if (view === 'object' && rest.length === 5)
       return html`<${ObjectPage} key=${rest.join('/')} view=${data} parts=${rest} asked=${asked} />`
     if (view === 'search') return html`<${Found} view=${data} text=${rest.join('/')} />`
@@ -90,10 +92,12 @@ function Page({ user }) {
       }
       <span class="user faint" title=${user.groups.join(', ')}>${user.user}</span>
     </header>
-    ${lost.length > 0 && html`<p class="lost" role="status">${lost[0].message} The data may be out of date. Reconnecting…</p>`}
+    <${Outdated} view=${data} />
     <div class="frame">
       <${Menu} current=${view} isOpen=${isMenuOpen} close=${() => setMenuOpen(false)} />
-      <main ref=${main} tabindex="-1" class=${store.past?.loading ? 'loading' : ''}>${content()}</main>
+      <main ref=${main} tabindex="-1" class=${store.past?.loading ? 'loading' : ''}>
+        <${WhileAnswering} key=${store.past ? 'past' : 'now'}>${content()}<//>
+      </main>
     </div>
     <${Dialogs} />
     <${TimeBar} />
@@ -144,7 +148,7 @@ async function begin() {
   } catch (error) {
     render(
       error.code === 401
-        ? html`<${SignIn} message=${refused} />`
+        ? html`<${SignIn} message=${refused || (about.local && error.reason ? REJECTED : '')} />`
         : html`<main class="sign-in"><h1>Connection failed</h1><p>${error.message}</p></main>`,
       document.body,
     )

@@ -1,6 +1,7 @@
 // The views, and the menu that leads to them.
 
 import { html } from './vendor/htm-preact.js'
+import { presentOnly } from './availability.js'
 import { ComposeReleases } from './composereleases.js'
 import { Events } from './events.js'
 import { Icon } from './icons.js'
@@ -28,7 +29,7 @@ const SECTIONS = {
     releases: ['Helm releases', Releases],
     compose: ['Compose projects', Projects],
     composereleases: ['Compose releases', ComposeReleases],
-    images: ['Images', Images],
+    images: presentOnly('Images', Images),
   },
   Resources: {
     services: ['Services', Services],
@@ -45,7 +46,7 @@ const SECTIONS = {
       inGroup('core', 'persistentvolumeclaims', 'persistentvolumes'),
       inGroup('storage.k8s.io', 'storageclasses'),
     ),
-    trash: ['Deleted volumes', Trash],
+    trash: presentOnly('Deleted volumes', Trash),
     ...tabbed(
       'configuration',
       'Configuration',
@@ -56,8 +57,8 @@ const SECTIONS = {
   Cluster: {
     nodes: ['Nodes', NodeList],
     ...tabbed('namespaces', 'Namespaces', inGroup('core', 'namespaces')),
-    users: ['Users', Users],
-    backups: ['Backups', Backups],
+    users: presentOnly('Users', Users),
+    backups: presentOnly('Backups', Backups),
     kinds: ['All kinds', Kinds],
   },
 }

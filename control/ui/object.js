@@ -16,7 +16,7 @@ import { TrafficGraph } from './details/traffic.js'
 import { apiPath } from './discovery.js'
 import { History } from './history.js'
 import { Log } from './log.js'
-import { Age, Mark, Name, Note, Section } from './parts.js'
+import { Age, Mark, Name, Note, Section, refusal } from './parts.js'
 import { Pods } from './pods.js'
 import { href, hrefOf } from './route.js'
 import { Way } from './services.js'
@@ -27,11 +27,17 @@ const RETRY_MS = 5000
 const MAX_EVENTS = 40 // in the summary
 const BUILT_IN = ['v1', 'apps/v1', 'batch/v1'] // custom kinds may have the same names as theirs
 
+// The last state stays while the connection is lost, which the page's banner says, and after a deletion.
+function afterFailure(last, { code, message }) {
+  if (!last.object || code === 403) return { message, isMissing: code === 404 }
+  return { ...last, gone: last.gone || code === 404 }
+}
+
 // The full object, either live or at the selected time: { object, message, gone, isMissing }.
 function useObject(parts) {
   const [state, setState] = useState({})
   const path = apiPath(parts)
-  const revision = store.past && !store.past.message ? store.past.revision : ''
+  const revision = store.past?.revision
   useEffect(() => {
     let watch
     let timer = 0
@@ -59,7 +65,7 @@ function useObject(parts) {
         watch.onclose = () => cancelled || (timer = setTimeout(read, RETRY_MS))
       } catch (error) {
         if (cancelled) return
-        setState((last) => (error.code === 404 && last.object ? { ...last, gone: true } : { ...last, message: error.message, isMissing: error.code === 404 }))
+        setState((last) => afterFailure(revision ? {} : last, error))
         timer = setTimeout(read, RETRY_MS)
       }
     }
@@ -100,6 +106,7 @@ export function ObjectPage({ view, parts, asked }) {
   }
   const tab = asked.get('tab') in tabs ? asked.get('tab') : ''
   const isSecret = kind === 'Secret'
+  const noPods = view.of.pods.state === 'loading' ? html`<${Note}>Loading…<//>` : refusal(view, 'pods')
   return html`<div class="fill">
     <header class="object">
       <p class="faint">
@@ -118,8 +125,8 @@ export function ObjectPage({ view, parts, asked }) {
         )}
       </nav>
     </header>
-    ${tab === 'log' && html`<${Log} key=${parts.join('/')} pods=${pods} subject=${objectRef} />`}
-    ${tab === 'terminal' && html`<${Terminal} pods=${pods} />`}
+    ${tab === 'log' && (noPods || html`<${Log} key=${parts.join('/')} pods=${pods} subject=${objectRef} />`)}
+    ${tab === 'terminal' && (noPods || html`<${Terminal} pods=${pods} />`)}
     ${tab === 'history' && html`<${History} object=${object} hidden=${isSecret} />`}
     ${tab === 'yaml' && html`<${Yaml} object=${object} isSecret=${isSecret} gone=${gone} />`}
     ${tab === '' && html`<${Summary} view=${view} parts=${parts} object=${object} objectRef=${objectRef} about=${about} pods=${pods} />`}
@@ -152,11 +159,11 @@ function Summary({ view, parts, object, objectRef, about, pods }) {
   )
   return html`<div class="scroll summary" tabindex="0">
     <div>
-      <${Why} parts=${parts} object=${object} about=${about} pods=${pods} />
+      <${Why} key=${view.revision} parts=${parts} object=${object} about=${about} pods=${pods} />
       ${isAutoscaler && html`<${AutoscalerGraphs} object=${object} />`}
       ${isIngress && html`<${TrafficGraph} object=${object} />`}
       ${hasUsage && html`<${UsageGraphs} view=${view} object=${object} pods=${pods} node=${isNode && about} />`}
-      ${objectRef.kind === 'Service' && about && html`<${Section} title="Endpoints"><${Way} service=${about} /><//>`}
+      ${objectRef.kind === 'Service' && about && html`<${Section} title="Endpoints">${refusal(view, 'endpointSlices') || html`<${Way} service=${about} />`}<//>`}
       ${
         objectRef.kind !== 'Pod' &&
         pods.length > 0 &&

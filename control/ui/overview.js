@@ -1,6 +1,7 @@
 // The overview: health, problems, nodes with their load and pods, and recent activity.
 
 import { html, useMemo, useState } from './vendor/htm-preact.js'
+import { Unavailable } from './availability.js'
 import { Changes } from './changes.js'
 import { events, nodes, workloads } from './cluster.js'
 import { bytes, cores, plural } from './format.js'
@@ -26,11 +27,16 @@ export function Overview({ view, inside, diagnosis }) {
   const { value: answer, message } = diagnosis
   if (view.of.pods.state === 'loading' || view.of.nodes.state === 'loading')
     return html`<div class="scroll"><h1>Loading…</h1></div>`
+  const { namespaces } = view.of
+  if (store.namespace && namespaces.state === 'live' && !namespaces.items.has(`/${store.namespace}`)) {
+    const text = `Namespace ${store.namespace} ${store.past ? 'did not exist at the selected time' : 'does not exist'}.`
+    return html`<${Unavailable} title="No such namespace" text=${text} />`
+  }
   const problems = answer?.problems.filter((problem) => levelOf(problem) !== 'new') || []
   const operations = answer?.problems.filter((problem) => levelOf(problem) === 'new') || []
   const shownWorkloads = visibleWorkloads.toSorted((a, b) => RANK[a.level] - RANK[b.level]).slice(0, MAX_WORKLOADS)
   return html`<div class="scroll overview">
-    <${Health} answer=${answer} problems=${problems} message=${view.of.pods.state === 'lost' ? view.of.pods.message : message} />
+    <${Health} answer=${answer} problems=${problems} message=${view.of.pods.message || message} />
     <${Totals} all=${all} arePodsKnown=${view.of.pods.state !== 'refused'} pods=${view.list('pods').filter((pod) => inside(pod) && !pod.ended)} />
     <div class="columns">
       <div>
@@ -119,7 +125,7 @@ function Nodes({ view, all, inside }) {
   const [pointed, setPointed] = useState(null)
   const lit = pointed?.pod.workload
   const point = useMemo(() => (pod, event) => setPointed(pod ? { pod, x: event.clientX, y: event.clientY } : null), [])
-  const waiting = view.list('pods').filter((pod) => !pod.node && !pod.ended)
+  const waiting = view.list('pods').filter((pod) => inside(pod) && !pod.node && !pod.ended)
   return html`<${Section} title="Nodes" tools=${LEGEND}>
     <div class="nodes">
       <div class="node head" aria-hidden="true"><span></span><span>CPU</span><span>Memory</span><span ref=${ref}>Pods</span></div>
@@ -176,7 +182,7 @@ function Latest({ view, inside }) {
     .slice(0, MAX_EVENTS)
   return html`<aside>
     <${Members} />
-    <${Changes} />
+    <${Changes} key=${view.revision} />
     <${Section} title="Recent events">
       ${refusal(view, 'events')}
       <ol class="latest">

@@ -26,13 +26,21 @@ const ORDERS = {
   Name: (records) => sorted(records, (record) => record.object.name, false),
 }
 
+// A record has the start and the end of a problem's latest occurrence. Of earlier ones, it has only the first start.
+function asOfSelectedTime(record) {
+  const isLater = (time) => Boolean(store.past) && Date.parse(time) > store.past.time
+  if (isLater(record.firstStart)) return []
+  if (isLater(record.start)) return { ...record, start: record.firstStart, end: record.firstStart, count: 1, isEndUnknown: true }
+  return isLater(record.end) ? { ...record, end: '' } : record
+}
+
 export function ProblemHistory() {
   const [filter, setFilter] = useRemembered('filter of problems', '')
   const [order, setOrder] = useRemembered('order of problems', 'Newest')
   const [since, setSince] = useState('7d')
   const query = String(new URLSearchParams({ namespace: store.namespace, since }))
   const { value, message } = usePolled(() => get(`/problems?${query}`), [query], POLL_MS)
-  const records = (value?.records || []).filter(({ firstStart }) => !store.past || Date.parse(firstStart) <= store.past.time)
+  const records = (value?.records || []).flatMap(asOfSelectedTime)
   const shown = ORDERS[order](records.filter((record) => matches(filter, textOf(record))))
   const full = (value?.full || []).map((name) => (name ? `namespace ${name}` : 'cluster-scoped objects'))
   const period = html`<select aria-label="Period" onChange=${({ target }) => setSince(target.value)}>
@@ -74,7 +82,7 @@ function RecordRow({ record }) {
     <div class="diagnosis">
       <dl>
         <dt>Start</dt><dd>${localTime(start)}</dd>
-        ${end && html`<dt>End</dt><dd>${localTime(end)}</dd>`}
+        ${end && !record.isEndUnknown && html`<dt>End</dt><dd>${localTime(end)}</dd>`}
         ${count > 1 && html`<dt>First</dt><dd>${localTime(record.firstStart)}</dd>`}
         ${warnings.length > 0 && html`<dt>Warnings</dt><dd>${warnings.join(', ')}</dd>`}
         ${change && html`<dt>Change</dt><dd>${change.author} ${change.verb} ${label(change.object)} at ${localTime(change.time)}</dd>`}

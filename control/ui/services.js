@@ -4,7 +4,7 @@ import { html } from './vendor/htm-preact.js'
 import { services } from './cluster.js'
 import { plural } from './format.js'
 import { List, NAME, listed, marked } from './list.js'
-import { Name, Squares } from './parts.js'
+import { Name, Squares, refusal } from './parts.js'
 
 const MAX_DRAWN_ENDPOINTS = 24 // pods that get a line of their own
 const MAX_SQUARES = 240 // in the list
@@ -50,11 +50,14 @@ const COLUMNS = [
   { label: 'Endpoints', value: (service) => service.ready, cell: endpointSummary },
 ]
 
-export const Services = ({ view, inside }) =>
-  html`<${List}
-    title="Services" ...${listed(view.of.services, services(view).filter(inside))} columns=${COLUMNS} keyOf=${(service) => service.uid}
+export function Services({ view, inside }) {
+  const unknown = refusal(view, 'endpointSlices')
+  return html`<${List}
+    title="Services" ...${listed(view.of.services, services(view).filter(inside))} keyOf=${(service) => service.uid}
+    columns=${unknown ? COLUMNS.slice(0, -1) : COLUMNS}
     keywords=${(service) => [...entries(service).flat(), service.message]} empty="No Services found."
-  />`
+  >${view.of.services.state === 'live' && unknown}<//>`
+}
 
 const asPod = (endpoint) => ({
   kind: 'Pod',

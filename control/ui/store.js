@@ -26,6 +26,9 @@ const LONGEST_WAIT_MS = 15000 // between attempts
 const REFUSED_MS = 60000 // between attempts to list a forbidden or missing kind
 const HEALTH_APART_MS = 500 // at least, between two requests for the health of all objects
 const HEALTH_POLL_MS = 10000 // health also changes with time, and with kinds that are not followed
+const HEARTBEAT_MS = 4000 // between two checks that the member answers. A hanging member leaves its watches open.
+const ANSWER_MS = 7000 // longer than an election
+const UNAVAILABLE = [0, 502, 503, 504]
 const EXPIRED = 410
 
 const listeners = new Set()
@@ -108,6 +111,14 @@ class Collection {
     changed()
   }
 
+  fail({ code, message }) {
+    if (code !== 403 && code !== 404) return this.become('lost', message)
+    this.items.clear()
+    this.version += 1
+    const where = this.limited ? ` in namespace ${scope()}` : ''
+    this.become('refused', code === 403 ? `You do not have permission to list ${this.plural}${where}.` : message)
+  }
+
   async follow() {
     let wait = 500
     let listed = false
@@ -121,10 +132,9 @@ class Collection {
         if (listed) wait = 500
       } catch (error) {
         if (!(error instanceof ApiError)) throw error
-        const isRefused = error.code === 403 || error.code === 404
-        this.become(isRefused ? 'refused' : 'lost', error.message)
-        if (error.code === 401) signedOut()
-        if (isRefused) wait = REFUSED_MS
+        this.fail(error)
+        if (error.code === 401) signedOut(error)
+        if (this.state === 'refused') wait = REFUSED_MS
       }
       if (this.moved) continue // the answer was about the namespace that was selected before
       await new Promise((done) => {
@@ -141,6 +151,11 @@ class Collection {
     this.items.clear()
     this.version += 1
     this.moved = true
+    this.become('loading')
+    this.reconnect()
+  }
+
+  reconnect() {
     this.connection?.close()
     this.again?.()
   }
@@ -172,6 +187,8 @@ const key = ({ metadata }) => `${metadata.namespace || ''}/${metadata.name}`
 
 // The objects of all kinds at one time. Derived values are cached until one of their kinds changes.
 class View {
+  revision = 0 // 0: now
+
   constructor() {
     this.health = new Health()
     this.of = Object.fromEntries(Object.keys(KINDS).map((kind) => [kind, new Collection(kind, this.health)]))
@@ -216,9 +233,10 @@ export const store = {
   live,
   view: live, // what is shown: `live`, or the past
   namespace: '', // the selected namespace; empty: all
-  signedIn: true,
+  signedOut: null, // the error that ended the session
+  silence: null, // { since, message } while the member does not answer
   actions: 0, // counts this page's changes to the cluster
-  past: null, // { time, loading, message } while a past time is selected
+  past: null, // { time, revision, loading, message } while a past time is selected
   oldest: null, // ms since 1970: how far back one can look; 0: not at all; null: not known yet
   now: () => (store.past ? store.past.time : Date.now() + skew),
   present: () => Date.now() + skew,
@@ -233,8 +251,8 @@ export function acted() {
   changed()
 }
 
-function signedOut() {
-  store.signedIn = false
+function signedOut(error) {
+  store.signedOut = error
   changed()
 }
 
@@ -243,27 +261,42 @@ async function followHealth() {
   for (;;) {
     const expired = live.health.nextExpiry()
     const startedAt = Date.now()
-    if (!document.hidden) await live.loadHealth().catch(() => {}) // the collections report a lost connection
+    if (!document.hidden) await live.loadHealth().catch(() => {}) // the heartbeat reports a lost connection
     await sleep(Math.max(HEALTH_APART_MS, 5 * (Date.now() - startedAt)))
     await Promise.race([expired, sleep(document.hidden ? HEALTH_APART_MS : HEALTH_POLL_MS)])
   }
 }
 
-export function begin() {
-  followHealth()
-  for (const collection of Object.values(live.of)) collection.follow()
-  const syncClock = async () => {
+// Check that the member answers and has a quorum, and follow its clock. One failure may be a change of leader.
+async function heartbeat() {
+  let answeredAt = store.present()
+  let hasFailed = false
+  for (;;) {
+    let failure = null
     try {
-      const { time, oldestTime } = await call('moment')
+      const { time, oldestTime } = await call('moment', {}, { signal: AbortSignal.timeout(ANSWER_MS) })
       if (time) skew = Date.parse(time) - Date.now()
       store.oldest = Date.parse(oldestTime) || 0
-      changed()
-    } catch {
-      store.oldest ??= 0 // an external store keeps no history
+    } catch (error) {
+      if (error.code === 401) signedOut(error)
+      else if (!(error instanceof ApiError) || UNAVAILABLE.includes(error.code)) failure = error
+      else store.oldest ??= 0 // an external store keeps no history
     }
+    if (!failure) {
+      if (store.silence) for (const collection of Object.values(live.of)) collection.reconnect()
+      store.silence = null
+      answeredAt = store.present()
+    } else if (hasFailed) store.silence = { since: answeredAt, message: failure.message }
+    hasFailed = Boolean(failure)
+    changed()
+    await sleep(hasFailed ? HEARTBEAT_MS / 2 : HEARTBEAT_MS)
   }
-  syncClock()
-  setInterval(syncClock, 60000)
+}
+
+export function begin() {
+  followHealth()
+  heartbeat()
+  for (const collection of Object.values(live.of)) collection.follow()
 }
 
 export function lookAt(namespace) {
@@ -285,6 +318,7 @@ export async function travel(time) {
     changed()
     return
   }
+  if (!store.past) store.view = new View()
   store.past = { ...store.past, time, loading: true, message: '' }
   changed()
   await sleep(120) // debounce the slider
@@ -302,16 +336,17 @@ export async function travel(time) {
           collection.state = 'live'
         } catch (error) {
           if (error.code !== 403 && error.code !== 404) throw error
-          Object.assign(collection, { state: 'refused', message: error.message })
+          collection.fail(error)
         }
       }),
     )
     await view.loadHealth(revision)
+    view.revision = revision
   } catch (error) {
     message = error.message
   }
   if (request !== latestRequest) return
-  if (!message) store.view = view
-  store.past = { time, revision, loading: false, message }
+  store.view = message ? new View() : view
+  store.past = { time, revision: store.view.revision, loading: false, message }
   changed()
 }

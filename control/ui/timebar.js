@@ -9,7 +9,7 @@ const BINS = 120
 const STEP_S = 5
 
 export function TimeBar() {
-  const { past, oldest } = store
+  const { past, oldest, silence } = store
   useEffect(() => {
     const listen = (event) => event.key === 'Escape' && store.past && !/INPUT|SELECT/.test(event.target.tagName) && travel(null)
     addEventListener('keydown', listen)
@@ -41,9 +41,11 @@ export function TimeBar() {
     <output>
       ${past
         ? html`<strong>${clockTime(past.time)}</strong> <span>
-            ${past.message || (past.loading ? 'loading…' : `${span(now - past.time)} ago`)}
+            ${past.message ? 'no data' : past.loading ? 'loading…' : `${span(now - past.time)} ago`}
           </span>`
-        : html`<strong>Now</strong> <span class="faint">drag for history</span>`}
+        : silence
+          ? html`<strong>${clockTime(silence.since)}</strong> <span class="warn">last answer</span>`
+          : html`<strong>Now</strong> <span class="faint">drag for history</span>`}
     </output>
     <div class="track">
       <svg viewBox=${`0 0 ${BINS} 20`} preserveAspectRatio="none" aria-hidden="true">

@@ -32,11 +32,12 @@ export function Why({ parts, object, about, pods }) {
   const { resourceVersion, namespace } = object.metadata
   const podStates = pods.map((pod) => pod.word + pod.ready).join() // a pod can fail without a change to its workload
   const at = store.past?.revision || ''
-  const { value: answer } = usePolled(
+  const { value: answer, message } = usePolled(
     () => get(`/why${apiPath(parts)}?${PASSIVE}${at && `&at=${at}`}`),
     [resourceVersion, at, podStates],
     POLL_MS,
   )
+  if (message) return html`<section class="why card warn" aria-label="Status">The status is unknown: ${message}</section>`
   if (!answer) return about?.message && html`<section class="why card ${about.level}">${about.message}</section>`
   const isProblem = Boolean(answer.problem && (answer.severity || answer.fix || answer.cause))
   const details = answer.details || []

@@ -156,11 +156,11 @@ class ReasonReader:
             questions.refused, view, resource, request.namespace, request.name, request.verb or "write", message
         )
 
-    async def changes(self, request: pb.ChangesRequest, caller: Caller) -> pb.ChangesResponse:
+    async def changes(self, request: pb.ChangesRequest, caller: Caller, at: str = "") -> pb.ChangesResponse:
         """List users' recent changes to the objects that the caller may read."""
         if request.limit < 0:
             raise bad_request(f"limit must not be negative: {request.limit}")
-        view = await self.view(caller)
+        view = self._view(caller, await self._history.at(at or "0s"), present=not at)
         recent = await self.run_rule(changes.recent, view, request.limit or CHANGES, request.namespace)
         return pb.ChangesResponse(json=msgspec.json.encode(recent))
 

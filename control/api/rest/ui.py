@@ -4,6 +4,7 @@
     /ui/api/me       who the caller is
     /ui/api/moment   which revision was the newest at a point in time: `at`
     /ui/api/health   the health of all objects: `namespace`, `at`
+    /ui/api/changes  the users' latest changes: `namespace`, `limit`, `at`
     /ui/api/members  the control plane's members, as `steer cluster members` gets them
     /ui/api/traffic  an Ingress' requests per second, for who may get it: `namespace`, `name`, `end` in seconds since 1970
     /ui/api/history  an object's change history: `apiVersion`, `kind`, `namespace`, `name`, `limit`
@@ -97,6 +98,7 @@ class PageRoutes:
             "me": self._me,
             "moment": self._point_in_time,
             "health": self._health,
+            "changes": self._changes,
             "members": self._members,
             "traffic": self._traffic,
             "history": self._history,
@@ -124,6 +126,11 @@ class PageRoutes:
 
     async def _health(self, parameters: Query, caller: Caller) -> Any:
         return await self._handlers.health(parameters.get("namespace", ""), parameters.get("at", ""), caller)
+
+    async def _changes(self, parameters: Query, caller: Caller) -> Any:
+        limit = query.number(parameters, "limit") or 0
+        request = pb.ChangesRequest(namespace=parameters.get("namespace", ""), limit=limit)
+        return msgspec.json.decode((await self._handlers.changes(request, caller, parameters.get("at", ""))).json)
 
     async def _members(self, _parameters: Query, caller: Caller) -> Any:
         require(self._handlers.context.authorizer, caller, Access("list", GROUP, "members"))
