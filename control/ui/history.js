@@ -51,11 +51,11 @@ export function History({ object, hidden }) {
     const read = () =>
       call('history', { apiVersion, kind, namespace: metadata.namespace || '', name: metadata.name, limit: MAX_ENTRIES }).then(
         setResponse,
-        (error) => setMessage(error.message),
+        (error) => (setResponse(null), setMessage(error.message)),
       )
     const timer = setTimeout(read, response ? DEBOUNCE_MS : 0)
     return () => clearTimeout(timer)
-  }, [metadata.uid, metadata.resourceVersion])
+  }, [metadata.uid, metadata.resourceVersion, store.actions])
   if (!response) return html`<${Note}>${message || 'Loading…'}<//>`
   const until = store.past?.time ?? Infinity
   const entries = (response.entries || []).filter((entry) => Date.parse(entry.time) <= until)

@@ -18,6 +18,8 @@ const PATHS = {
   trash: 'M2 4h12M6 4V2h4v2M3.5 4l1 10h7l1-10',
   configuration: 'M2 4h12M2 8h12M2 12h12M5 2.5v3M11 6.5v3M7 10.5v3',
   nodes: 'M2 2h12v5H2zM2 9h12v5H2zM4.5 4.5H5M4.5 11.5H5',
+  yaml: 'M3 13l1-3 7-7 2 2-7 7z',
+  terminal: 'M3 4l4 4-4 4M9 12h4',
   namespaces: 'M2 3h4l2 2h6v8H2z',
   users: 'M5 5a3 3 0 0 0 6 0 3 3 0 0 0-6 0M2.5 14c1-5 10-5 11 0',
   backups: 'M2 3h12v3H2zM3 6v7h10V6M6.5 9h3',

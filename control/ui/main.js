@@ -16,6 +16,7 @@ import { begin as beginStore, lookAt, store, subscribe, travel } from './store.j
 import { TimeBar } from './timebar.js'
 import { begin as beginUsage } from './usage.js'
 import { useProblems } from './why.js'
+import { Drafts } from './work.js'
 
 const TICK_MS = 5000 // redraw periodically, to update ages
 const REJECTED = 'The cluster no longer accepts your credentials: they have been revoked, or have expired.'
@@ -137,6 +138,7 @@ function SignIn({ message }) {
       <button>Sign in</button>
     </form>
     ${refused && html`<p class="bad" role="alert">${withCode(refused)}</p>`}
+    <${Drafts} />
   </main>`
 }
 

@@ -14,6 +14,7 @@ import { PodList } from './pods.js'
 import { ProblemHistory } from './problems.js'
 import { href } from './route.js'
 import { Services } from './services.js'
+import { WorkMenu } from './work.js'
 import { Workloads } from './workloads.js'
 
 const inGroup = (group, ...plurals) => plurals.map((plural) => `${plural}.${group}`)
@@ -79,4 +80,5 @@ export const Menu = ({ current, isOpen, close }) =>
       `,
     )}
     <${MonitoringMenu} />
+    <${WorkMenu} />
   </nav>`

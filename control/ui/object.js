@@ -3,7 +3,7 @@
 import { html, useEffect, useState } from './vendor/htm-preact.js'
 import { ActionButtons } from './actions/buttons.js'
 import { canAct } from './actions/dialog.js'
-import { LAST_APPLIED, Yaml } from './actions/editor.js'
+import { LAST_APPLIED, Yaml, hasDraft } from './actions/editor.js'
 import { Terminal } from './actions/terminal.js'
 import { get, socket } from './api.js'
 import { events, keyOf, nodes, services, workloads } from './cluster.js'
@@ -13,7 +13,7 @@ import { Description, Related } from './details/describe.js'
 import { Facts, code, link, reference } from './details/facts.js'
 import { UsageGraphs } from './details/graphs.js'
 import { TrafficGraph } from './details/traffic.js'
-import { apiPath } from './discovery.js'
+import { apiPath, discovery } from './discovery.js'
 import { History } from './history.js'
 import { Log } from './log.js'
 import { Age, Mark, Name, Note, Section, refusal } from './parts.js'
@@ -23,7 +23,7 @@ import { Way } from './services.js'
 import { revisionQuery, store } from './store.js'
 import { Why } from './why.js'
 
-const RETRY_MS = 5000
+const RETRY_MS = 3000
 const MAX_EVENTS = 40 // in the summary
 const BUILT_IN = ['v1', 'apps/v1', 'batch/v1'] // custom kinds may have the same names as theirs
 
@@ -79,15 +79,43 @@ function useObject(parts) {
   return state
 }
 
+// tabs: { name: label }. The tab '' is the default.
+const Tabs = ({ parts, tabs, tab }) =>
+  html`<nav aria-label="About this object">
+    ${Object.entries(tabs).map(
+      ([name, label]) =>
+        html`<a href=${href(['object', ...parts], name && { tab: name })} aria-current=${name === tab ? 'page' : null}>${label}</a>`,
+    )}
+  </nav>`
+
+// The page of an object that does not exist: its history with Undo, the logs that are kept, and the user's draft.
+function MissingObject({ parts, asked, served: { kind, namespaced } }) {
+  const [group, version, plural, , name] = parts
+  const namespace = namespaced ? parts[3] : ''
+  const object = { apiVersion: group === 'core' ? version : `${group}/${version}`, kind, metadata: { namespace, name } }
+  const tabs = {
+    history: 'History',
+    ...(Object.hasOwn(KINDS_WITH_LOGS, plural) && { log: 'Logs' }),
+    ...(hasDraft(parts) && { yaml: 'YAML' }),
+  }
+  const tab = asked.get('tab') in tabs ? asked.get('tab') : kind === 'Pod' ? 'log' : 'history'
+  return html`<div class="fill">
+    <header class="object">
+      <p class="faint">${kind}${namespace && ` in ${namespace}`}</p>
+      <h1>${name}</h1>
+      <p class="bad">This object does not exist. If it was deleted recently, its history says by whom.</p>
+      <${Tabs} parts=${parts} tabs=${tabs} tab=${tab} />
+    </header>
+    ${tab === 'history' && html`<${History} object=${object} hidden=${kind === 'Secret'} />`}
+    ${tab === 'log' && html`<${Log} pods=${[]} subject=${{ kind, namespace, name }} />`}
+    ${tab === 'yaml' && html`<${Yaml} parts=${parts} gone />`}
+  </div>`
+}
+
 export function ObjectPage({ view, parts, asked }) {
   const { object, message, gone, isMissing } = useObject(parts)
-  if (!object && isMissing && Object.hasOwn(KINDS_WITH_LOGS, parts[2])) {
-    const subject = { kind: KINDS_WITH_LOGS[parts[2]], namespace: parts[3], name: parts[4] }
-    return html`<div class="fill">
-      <header class="object"><h1>${parts[4]}</h1><${Note}>${message}<//></header>
-      <${Log} key=${parts.join('/')} pods=${[]} subject=${subject} />
-    </div>`
-  }
+  const served = isMissing && discovery.kinds.find(({ group, plural }) => group === parts[0] && plural === parts[2])
+  if (served) return html`<${MissingObject} parts=${parts} asked=${asked} served=${served} />`
   if (!object) return html`<div class="scroll"><h1>${parts[4]}</h1><${Note}>${message || 'Loading…'}<//></div>`
   const { kind, metadata } = object
   const objectRef = { kind, namespace: metadata.namespace || '', name: metadata.name, apiVersion: object.apiVersion }
@@ -118,17 +146,12 @@ export function ObjectPage({ view, parts, asked }) {
         ${!gone && html`<${ActionButtons} object=${object} />`}
       </div>
       ${gone && html`<p class="bad">This object has been deleted. Its last state is shown.</p>`}
-      <nav aria-label="About this object">
-        ${Object.entries(tabs).map(
-          ([name, label]) =>
-            html`<a href=${href(['object', ...parts], name && { tab: name })} aria-current=${name === tab ? 'page' : null}>${label}</a>`,
-        )}
-      </nav>
+      <${Tabs} parts=${parts} tabs=${tabs} tab=${tab} />
     </header>
     ${tab === 'log' && (noPods || html`<${Log} key=${parts.join('/')} pods=${pods} subject=${objectRef} />`)}
-    ${tab === 'terminal' && (noPods || html`<${Terminal} pods=${pods} />`)}
+    ${tab === 'terminal' && (noPods || html`<${Terminal} parts=${parts} pods=${pods} />`)}
     ${tab === 'history' && html`<${History} object=${object} hidden=${isSecret} />`}
-    ${tab === 'yaml' && html`<${Yaml} object=${object} isSecret=${isSecret} gone=${gone} />`}
+    ${tab === 'yaml' && html`<${Yaml} parts=${parts} object=${object} isSecret=${isSecret} gone=${gone} />`}
     ${tab === '' && html`<${Summary} view=${view} parts=${parts} object=${object} objectRef=${objectRef} about=${about} pods=${pods} />`}
   </div>`
 }

@@ -10,7 +10,7 @@ A key is only a guess at an item's identity, so cases that depend on the guess a
 from __future__ import annotations
 
 import copy
-from collections.abc import Hashable, Iterator
+from collections.abc import Collection, Hashable, Iterator
 from typing import Any, Final
 
 import click
@@ -44,18 +44,25 @@ class EditConflictError(click.ClickException):
 
     def __init__(self, fields: list[str]) -> None:
         super().__init__(f"{', '.join(fields)} changed in the cluster while you were editing. The object was not saved")
+        self.fields = fields
 
 
-def apply_edit(original: Document, edited: Document, current: Document) -> None:
-    """Make the changes from `original` to `edited` in `current`. Raises EditConflictError."""
+def apply_edit(original: Document, edited: Document, current: Document, overwrite: Collection[str] = ()) -> None:
+    """Make the changes from `original` to `edited` in `current`. Raises EditConflictError.
+
+    `overwrite` has the fields of an earlier EditConflictError, in which the edit now wins.
+    """
     original = _without_server_metadata(original)
     edited = _without_server_metadata(edited)
     if "status" not in edited and original.get("status") != current.get("status"):
         original.pop("status", None)  # users delete the status to shorten the text
     conflicts: list[str] = []
-    merged = copy.deepcopy(_merge(original, edited, current, "", conflicts))
-    if conflicts:
+    merged = _merge(original, edited, current, "", conflicts)
+    if not set(conflicts) <= set(overwrite):
         raise EditConflictError(conflicts)
+    if conflicts:
+        merged = _merge(original, current, edited, "", [])  # the last side wins
+    merged = copy.deepcopy(merged)
     current.clear()
     current.update(merged)
 

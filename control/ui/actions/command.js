@@ -28,6 +28,7 @@ function CommandSteps({
   const [parameters, setParameters] = useState(initial)
   const [confirmation, setConfirmation] = useState('')
   const [state, setState] = useState(null) // { run, stdout, stderr, exitCode, error } once it has started
+  const [isSaved, setSaved] = useState(false)
   const isComplete = Object.entries(fields).every(([name, { optional }]) => optional || parameters[name])
   const plan = useLoaded(
     async () => isComplete && local('command', { command, parameters, dryRun: true }),
@@ -52,18 +53,21 @@ function CommandSteps({
     const { run, stdout = '', stderr = '', exitCode, error } = state
     const isRunning = exitCode === null && !error
     const output = stderr + (saveAs ? '' : stdout)
+    const hasFile = Boolean(saveAs && stdout && exitCode === 0)
+    const isUnsaved = hasFile && !isSaved
+    const download = () => (save(saveAs(parameters), stdout), setSaved(true))
     return html`${heading}
-      <div class="body" aria-busy=${isRunning}>
+      <div class="body" aria-busy=${isRunning} data-unsaved=${isUnsaved || null}>
         ${commandLine} ${output && html`<pre class="output" role="log" tabindex="0"><span>${output}</span></pre>`}
         <p role="status">${isRunning ? html`<${Mark} level="new" />Running…` : exitCode === 0 && html`<${Mark} level="ok" />Done.`}</p>
         <${Problem} text=${error || (exitCode ? `The command failed with exit code ${exitCode}.` : '')} />
       </div>
       <footer key=${isRunning}>
-        ${saveAs && stdout && exitCode === 0 && html`<button type="button" class="primary" onClick=${() => save(saveAs(parameters), stdout)}>Download ${saveAs(parameters)}</button>`}
+        ${hasFile && html`<button type="button" class="primary" onClick=${download}>Download ${saveAs(parameters)}</button>`}
         ${
           isRunning
             ? html`<button type="button" disabled=${!run} onClick=${() => local('output', { run, interrupt: true })}>Interrupt</button>`
-            : html`<button type="button" onClick=${close}>Close</button>`
+            : html`<button type="button" disabled=${isUnsaved} onClick=${close}>Close</button>`
         }
       </footer>`
   }

@@ -42,8 +42,8 @@ export function Dialogs() {
     hasOpened.current ||= Boolean(open)
   })
   const close = () => element.current.close()
-  // A change that is under way must show its result.
-  const isBusy = () => element.current.querySelector('[aria-busy=true]')
+  // A change that is under way must show its result, and a file that exists only here must be saved.
+  const isBusy = () => element.current.querySelector('[aria-busy=true], [data-unsaved]')
   const onCancel = (event) => isBusy() && event.preventDefault()
   const onClose = () => (isBusy() ? element.current.showModal() : setOpen(null)) // a second Escape cannot be cancelled
   return html`<dialog

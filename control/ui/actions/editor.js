@@ -1,8 +1,9 @@
 // An object's YAML, to read or edit, and the page that applies new YAML.
 
-import { html, useEffect, useState } from '../vendor/htm-preact.js'
+import { html, useRef, useState } from '../vendor/htm-preact.js'
 import { CopyButton, Note } from '../parts.js'
-import { scope } from '../store.js'
+import { changed, scope } from '../store.js'
+import { drafts } from '../work.js'
 import { lines, text as yamlText } from '../yaml.js'
 import { PODS_CAVEAT, target, titleOf } from './buttons.js'
 import { canAct, openAction } from './dialog.js'
@@ -10,26 +11,69 @@ import { canAct, openAction } from './dialog.js'
 export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration'
 const HIDDEN = '(hidden)'
 
-// Unsaved text by the object's UID, so that it survives a look at another page. It is never stored on disk.
-const drafts = new Map()
-addEventListener('beforeunload', (event) => drafts.size && event.preventDefault())
+// A draft belongs to an address, so it outlives its object. The API version is no part of an object's identity.
+const draftKey = (parts) => parts.filter((_, index) => index !== 2).join('/')
 
-function useDraft(key) {
+export const hasDraft = (parts) => drafts.has(draftKey(['object', ...parts]))
+
+function useDraft(parts, title) {
+  const key = draftKey(parts)
   const [draft, setDraft] = useState(drafts.get(key))
-  useEffect(() => setDraft(drafts.get(key)), [key])
   const update = (next) => {
-    if (next && next.text !== next.original) drafts.set(key, next)
+    if (next && next.text !== next.original) drafts.set(key, { ...next, parts, title })
     else drafts.delete(key)
     setDraft(next)
+    changed()
   }
   return [draft, update]
 }
 
-const TextArea = ({ draft, setDraft, placeholder }) =>
-  html`<textarea
-    class="editor" aria-label="YAML" spellcheck=${false} autocapitalize="off" wrap="off" placeholder=${placeholder}
-    value=${draft.text} onInput=${(event) => setDraft({ ...draft, text: event.target.value })}
-  ></textarea>`
+function TextArea({ draft, setDraft, placeholder }) {
+  const gutter = useRef()
+  const numbers = draft.text.split('\n').map((_, index) => index + 1)
+  return html`<div class="editor">
+    <div ref=${gutter} aria-hidden="true">${numbers.join('\n')}</div>
+    <textarea
+      aria-label="YAML" spellcheck=${false} autocapitalize="off" wrap="off" placeholder=${placeholder}
+      value=${draft.text} onInput=${(event) => setDraft({ ...draft, text: event.target.value })}
+      onScroll=${(event) => (gutter.current.scrollTop = event.target.scrollTop)}
+    ></textarea>
+  </div>`
+}
+
+// Offers to overwrite the edited fields that someone else has changed too. The forecast then shows both values.
+function Conflicts({ request: { overwrite = [] }, update, forecast }) {
+  const fields = forecast?.conflicts?.length ? forecast.conflicts : overwrite
+  const isChecked = fields.every((field) => overwrite.includes(field))
+  return (
+    fields.length > 0 &&
+    html`<label>
+      <input type="checkbox" checked=${isChecked} onChange=${() => update({ overwrite: isChecked ? [] : fields })} /> Use my version of ${fields.join(', ')}
+    </label>`
+  )
+}
+
+// object: undefined if it has been deleted.
+function Editor({ object, draft, setDraft }) {
+  const { original, text } = draft
+  const save = () => ({
+    title: titleOf('Edit', object),
+    verb: 'Save',
+    request: { action: 'edit', ...target(object), original, text },
+    Form: Conflicts,
+    caveat: object.spec?.template && PODS_CAVEAT,
+  })
+  const create = { title: 'Create the object again', verb: 'Apply', request: { action: 'apply', namespace: scope(), text } }
+  const review = () => openAction({ ...(object ? save() : create), onDone: () => setDraft(null) })
+  return html`<div class="fill">
+    <div class="choices">
+      <button type="button" class="primary" disabled=${Boolean(object) && text === original} onClick=${review}>Review changes</button>
+      <button type="button" onClick=${() => setDraft(null)}>Cancel edit</button>
+      <span class="faint">${object ? 'Only the fields that you change are written.' : 'Your text creates the object again.'}</span>
+    </div>
+    <${TextArea} draft=${draft} setDraft=${setDraft} />
+  </div>`
+}
 
 // The fields in their usual order, without managedFields.
 function ordered({ apiVersion, kind, metadata, ...rest }) {
@@ -53,27 +97,12 @@ function masked(secret) {
   return shown
 }
 
-export function Yaml({ object, isSecret, gone }) {
+// object: undefined if it was deleted before the page was opened.
+export function Yaml({ parts, object, isSecret, gone }) {
   const [revealed, setRevealed] = useState(false)
-  const [draft, setDraft] = useDraft(object.metadata.uid)
-  if (draft && canAct()) {
-    const review = () =>
-      openAction({
-        title: titleOf('Edit', object),
-        verb: 'Save',
-        request: { action: 'edit', ...target(object), ...draft },
-        caveat: object.spec?.template && PODS_CAVEAT,
-        onDone: () => setDraft(null),
-      })
-    return html`<div class="fill">
-      <div class="choices">
-        <button type="button" class="primary" disabled=${draft.text === draft.original} onClick=${review}>Review changes</button>
-        <button type="button" onClick=${() => setDraft(null)}>Cancel edit</button>
-        <span class="faint">Only the fields that you change are written.</span>
-      </div>
-      <${TextArea} draft=${draft} setDraft=${setDraft} />
-    </div>`
-  }
+  const [draft, setDraft] = useDraft(['object', ...parts], `Edit of ${parts[4]}`)
+  if (draft && canAct()) return html`<${Editor} object=${gone ? undefined : object} draft=${draft} setDraft=${setDraft} />`
+  if (!object) return null
   const isMasked = isSecret && !revealed
   const shown = ordered(isMasked ? masked(object) : object)
   const edit = () => {
@@ -93,7 +122,7 @@ export function Yaml({ object, isSecret, gone }) {
 }
 
 export function ApplyPage() {
-  const [saved, setDraft] = useDraft('apply')
+  const [saved, setDraft] = useDraft(['apply'], 'YAML to apply')
   const draft = saved || { original: '', text: '' }
   if (!canAct()) return html`<div class="fill"><${Note}>The dashboard is read-only here.<//></div>`
   const review = () =>

@@ -245,7 +245,7 @@ def test_every_view_is_accessible(lab: Lab, namespace: str, page: Page, width: i
     assert not faults, "\n".join(faults)
     page.get_by_text("Connected to").wait_for()
     page.keyboard.press("Shift+Tab")
-    assert page.locator("select:focus").count() == 1  # the terminal does not trap the keyboard
+    assert page.locator("button:focus").inner_text() == "Disconnect"  # the terminal does not trap the keyboard
 
 
 def test_a_problem_stays_in_the_history_after_its_object_is_deleted(lab: Lab, namespace: str, page: Page) -> None:

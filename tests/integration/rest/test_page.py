@@ -143,6 +143,8 @@ async def test_objects_are_shown_as_yaml_that_says_the_same(opened: Open) -> Non
             "tail ",
             "#x",
             "é\u2028",
+            "a\x7f\x85\uffff",
+            "a\nb\x7f\x1b\rc\n",
             "a\nb",
             "a\n\nb\n\n",
             "a \nb",

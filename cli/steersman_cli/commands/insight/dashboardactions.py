@@ -7,6 +7,7 @@ forecast, and then on the cluster.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
@@ -31,7 +32,7 @@ from steersman_cli.compose.releases import _unsaved, lock
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
-from steersman_cli.framework.merging import EditConflictError, apply_edit
+from steersman_cli.framework.merging import apply_edit
 from steersman_cli.framework.session import Session, label_of
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import Manager, manager_of
@@ -42,6 +43,7 @@ DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that t
 COMPOSE_TIMEOUT_S: Final = 120.0  # a browser waits for this answer too, and the action can be repeated
 LOCK_TIMEOUT_S: Final = lock.DURATION_S + 10.0  # long enough to take over from a killed command
 MAX_OWNERS: Final = 4  # owner references can form a cycle
+QUOTED_PATCH: Final = re.compile(r"\AInvalid value: .*[}…]: ", re.DOTALL)  # the user has never seen that JSON
 SOURCE: Final = "the YAML"  # the name of the editor's text in error messages
 
 
@@ -171,7 +173,9 @@ class _ObjectAction(_Action, frozen=True, kw_only=True):
         """Read the object. Fail if it has been deleted and recreated since the page was loaded."""
         document: Document = await client.get(self.type, self.name, self.namespace)
         if document["metadata"].get("uid") != self.uid:
-            raise click.ClickException(f"{self.kind} {self.name} was deleted and created again: reload the page")
+            raise click.ClickException(
+                f"{self.kind} {self.name} was deleted and created again: close this dialog and try again"
+            )
         return document
 
     def check_has_rollouts(self) -> None:
@@ -273,11 +277,13 @@ class RunNow(_ObjectAction, frozen=True, tag="run"):
 class Edit(_ObjectAction, frozen=True, tag="edit"):
     """`steer edit`: only the difference between `original` and `text` is written.
 
-    Others' changes to other fields are kept. If someone has changed an edited field meanwhile, the edit is refused.
+    Others' changes to other fields are kept. If someone has changed an edited field meanwhile, the edit is refused,
+    unless that field is in `overwrite`.
     """
 
     original: str
     text: str
+    overwrite: tuple[str, ...] = ()
 
     async def perform(self, client: AsyncClient) -> list[str]:
         original, edited = _only_document(self.original), _only_document(self.text)
@@ -286,9 +292,11 @@ class Edit(_ObjectAction, frozen=True, tag="edit"):
                 "an edit cannot change apiVersion, kind, name or namespace. To create a copy, use Apply YAML"
             )
         try:
-            update = await self.update(client, partial(apply_edit, original, edited))
-        except EditConflictError as error:
-            raise click.ClickException(f"{error.message}. Copy your text, cancel the edit, and edit again") from None
+            update = await self.update(client, partial(apply_edit, original, edited, overwrite=self.overwrite))
+        except ApiError as error:
+            if reasons := [cause.message for cause in error.causes if cause.field == "patch"]:
+                raise click.ClickException(QUOTED_PATCH.sub("", reasons[0])) from None
+            raise
         return [*_repeated_keys(self.text), *await _revert_warnings(client, update.before), *update.warnings]
 
 

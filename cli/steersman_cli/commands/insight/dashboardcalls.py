@@ -33,6 +33,7 @@ from steersman_cli.commands.insight.fix import outcome
 from steersman_cli.commands.insight.undo import with_time_to_simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
 from steersman_cli.framework.errors import message_of
+from steersman_cli.framework.merging import EditConflictError
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.session import Session
 from steersman_common.text.shell import shell_command
@@ -225,4 +226,5 @@ async def _attempt(action: Action, session: Session, client: AsyncClient) -> Doc
         async with action.locked(session, client) as locked_client:
             return {"warnings": await action.perform(locked_client), "error": ""}
     except (ApiError, click.ClickException, OperationError) as error:
-        return {"warnings": [], "error": message_of(error).removeprefix("error: ")}
+        conflicts = error.fields if isinstance(error, EditConflictError) else []
+        return {"warnings": [], "error": message_of(error).removeprefix("error: "), "conflicts": conflicts}
