@@ -1,7 +1,7 @@
 // API requests, authenticated with the browser's client certificate or with a token in this tab's session storage.
 
 const SUBPROTOCOL = 'base64url.bearer.authorization.k8s.io.' // carries the token on WebSockets, which cannot set headers
-const TABS_WAIT = 200 // ms for another tab to hand its key over
+const TABS_WAIT = 1000 // ms for another tab to hand its key over, before the page asks for a token
 
 let key = sessionStorage.getItem('key') || ''
 export const about = JSON.parse(sessionStorage.getItem('about') || '{}') // { cluster, namespace, local, canAct, hasRepository }, from `steer ui`
@@ -48,6 +48,7 @@ export async function begin() {
       tabs.postMessage('who is signed in?')
       setTimeout(done, TABS_WAIT)
     })
+    if (!key) tabs.addEventListener('message', ({ data }) => data.key && location.reload()) // a busy tab answers late
   }
   return ''
 }

@@ -19,13 +19,14 @@ export function NoPast() {
   return html`<${Unavailable} title=${`No data for ${fullTime(time)}`} text=${text}><${BackToNow} /><//>`
 }
 
-// A view of data that has no history.
-export const presentOnly = (title, View) => [
+// The menu's entry for a view of data that has no history.
+export const presentOnly = (title, View, isOffered) => [
   title,
   (properties) =>
     store.past
       ? html`<${Unavailable} title=${title} text="The cluster keeps no history of this list."><${BackToNow} /><//>`
       : html`<${View} ...${properties} />`,
+  isOffered,
 ]
 
 // The banner about old data.

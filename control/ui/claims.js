@@ -2,7 +2,7 @@
 
 import { html } from './vendor/htm-preact.js'
 import { listKind } from './discovery.js'
-import { bytes } from './format.js'
+import { bytes, quantity } from './format.js'
 import { qualifiedName } from './list.js'
 import { Meter, Unknown, useCurrent } from './parts.js'
 import { store } from './store.js'
@@ -38,8 +38,9 @@ export function useUsedColumn() {
 }
 
 // The value for a claim's page.
-export function ClaimUsage({ metadata }) {
+export function ClaimUsage({ metadata, capacity }) {
   const measured = useFullness(metadata.namespace)(metadata)
   if (!measured) return html`<${Unknown} />`
-  return html`<${Meter} percent=${measured.percent} detail=${`${bytes(measured.used)} of ${bytes(measured.size)}`} />`
+  const size = Math.min(measured.size, quantity(capacity) || Infinity) // a disk image has a little more room than its claim
+  return html`<${Meter} percent=${measured.percent} detail=${`${bytes(measured.used)} of ${bytes(size)}`} />`
 }

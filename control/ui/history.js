@@ -5,12 +5,14 @@ import { canAct, openUndo } from './actions/dialog.js'
 import { call } from './api.js'
 import { clockTime, fullTime } from './format.js'
 import { Note } from './parts.js'
+import { mayOn } from './permissions.js'
 import { store, travel } from './store.js'
 
 const MAX_ENTRIES = 300 // writes, most of which are usually status updates
 const DEBOUNCE_MS = 500 // writes within it are fetched together
 const MAX_VALUE_LENGTH = 160 // characters of a value
 const VERBS = { ADDED: 'created it', MODIFIED: 'changed it', DELETED: 'deleted it' }
+const UNDO_VERBS = { ADDED: 'delete', MODIFIED: 'patch', DELETED: 'create' }
 
 // Fields that controllers and agents keep up to date.
 const STATUS = /^status\b|^metadata\.annotations(\[deployment\.kubernetes\.io\/[\w-]+\])$/
@@ -83,6 +85,7 @@ export function History({ object, hidden }) {
             }${
               canAct() &&
               entry.cause?.actor?.startsWith('user:') &&
+              mayOn(UNDO_VERBS[entry.kind] || UNDO_VERBS.ADDED, object) &&
               html`<button type="button" class="more" onClick=${() => openUndo(Number(entry.revision))}>Undo</button>`
             }</p>
             ${

@@ -23,7 +23,9 @@ const LAST_BACKUP = apiPath(['core', 'v1', 'configmaps', 'kube-system', 'steersm
 
 // A list with buttons. rowActions: row => its actions. create: the action that adds a row.
 function Inventory({ columns, rowActions, create, ...list }) {
-  if (!canAct()) return html`<${List} ...${list} columns=${columns} />`
+  const isAllowed = (action) => action?.isAllowed
+  const hasActions = canAct() && (isAllowed(create) || list.rows?.some((row) => rowActions(row).some(isAllowed)))
+  if (!hasActions) return html`<${List} ...${list} columns=${columns} />`
   const buttons = { label: 'Actions', number: true, cell: (row) => html`<${actions.Buttons} actions=${rowActions(row)} />` }
   const createButton = html`<${actions.Buttons} actions=${[create]} />`
   return html`<${List} ...${list} columns=${[...columns, buttons]} actions=${createButton} />`

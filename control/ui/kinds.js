@@ -6,7 +6,8 @@ import { useUsedColumn } from './claims.js'
 import { byName } from './cluster.js'
 import { discover, discovery, listKind } from './discovery.js'
 import { List, NAME, ageColumn, marked, qualifiedName } from './list.js'
-import { Filter, Name, Note, matches, useRemembered } from './parts.js'
+import { Filter, Name, Note, matches, useParameter } from './parts.js'
+import { offersList } from './permissions.js'
 import { href } from './route.js'
 import { revisionQuery, store } from './store.js'
 
@@ -18,7 +19,7 @@ const PLACEHOLDERS = [UNSET, '<none>'] // the server's words for an empty cell
 
 export function Kinds({ parts }) {
   useEffect(() => void discover(), [])
-  const [filter, setFilter] = useRemembered('filter of kinds', '')
+  const [filter, setFilter] = useParameter(parts.length ? '' : 'filter', 'filter of kinds')
   const { kinds, message } = discovery
   if (parts.length) {
     const kind = kinds.find(({ group, plural }) => group === parts[0] && plural === parts[2])
@@ -27,7 +28,7 @@ export function Kinds({ parts }) {
       <${Note}>${message || (kinds.length ? `The cluster does not serve ${parts[2]}.` : 'Loading…')}<//>
     </div>`
   }
-  const shown = kinds.filter(({ kind, plural, group }) => matches(filter, kind, plural, group))
+  const shown = kinds.filter(isOffered).filter(({ kind, plural, group }) => matches(filter, kind, plural, group))
   return html`<div class="scroll">
     <div class="title"><h1>All kinds <small>${shown.length || ''}</small></h1><${Filter} value=${filter} onChange=${setFilter} /></div>
     ${message && html`<${Note}>${message}<//>`}
@@ -46,13 +47,19 @@ export function Kinds({ parts }) {
   </div>`
 }
 
+const isOffered = ({ plural, group, namespaced }) => offersList(`${plural}.${group}`, namespaced)
+
+const servedKinds = (members) =>
+  members.map((member) => discovery.kinds.find(({ plural, group }) => `${plural}.${group}` === member)).filter(Boolean)
+
+export const offeredKinds = (members) => servedKinds(members).filter(isOffered)
+
 // A view with a tab for each of some kinds. `members` are "plural.group".
 export const kindTabs = (view, title, members) =>
   function KindTabs({ parts }) {
-    const kinds = members
-      .map((member) => discovery.kinds.find(({ plural, group }) => `${plural}.${group}` === member))
-      .filter(Boolean)
-    const selected = kinds.find((kind) => kind.plural === parts[0]) || kinds[0]
+    const served = servedKinds(members)
+    const kinds = served.filter(isOffered)
+    const selected = served.find((kind) => kind.plural === parts[0]) || kinds[0] || served[0]
     if (!selected) return html`<div class="fill"><${Note}>${discovery.message || 'Loading…'}<//></div>`
     const links = kinds.map(
       (kind) => html`<a href=${href([view, kind.plural])} aria-current=${kind === selected ? 'page' : null}>${kind.kind}</a>`,
@@ -115,7 +122,7 @@ function KindTable({ kind, title, tabs, extra }) {
   const apiVersion = kind.group === 'core' ? kind.version : `${kind.group}/${kind.version}`
   const rowOf = ({ cells, object: { metadata } }) => {
     const object = { apiVersion, kind: kind.kind, namespace: metadata.namespace || '', name: metadata.name }
-    return { ...object, ...store.view.health.of(object), cells, created: Date.parse(metadata.creationTimestamp) }
+    return { ...object, ...store.view.health.of(object), cells, labels: metadata.labels, created: Date.parse(metadata.creationTimestamp) }
   }
   const nameCell = (row) => {
     const target = href(['object', kind.group, kind.version, kind.plural, row.namespace || '-', row.name])

@@ -1,17 +1,18 @@
 // A page with a title, a filter and a table, and the columns that several lists share.
 
 import { html } from './vendor/htm-preact.js'
-import { Age, Filter, Mark, Name, Note, matches, useRemembered } from './parts.js'
+import { Age, Filter, Mark, Name, Note, matches, useParameter } from './parts.js'
 import { Rows } from './rows.js'
 
-// The filter searches the columns whose values are text, and `keywords(row)`. It stays while the page is open.
+// The filter searches the columns whose values are text, `keywords(row)`, and labels as key=value.
 // `rows` is undefined while they load. `message` says why there are none, and `empty` is shown if there is no such reason.
 // `tools` follow the title, `actions` the filter, and the children come before the table. The rest is passed to `Rows`.
 export function List({ title, label = title, rows, columns, keywords, message, empty, tools, actions, children, ...table }) {
-  const [filter, setFilter] = useRemembered(`filter of ${label}`, '')
+  const [filter, setFilter] = useParameter('filter', `filter of ${label}`)
   const textsOf = (row) => [
     ...columns.map(({ value }) => value?.(row)).filter((value) => typeof value === 'string'),
     ...(keywords?.(row) || []),
+    ...(filter.includes('=') ? Object.entries(row.labels || {}).map(([key, value]) => `${key}=${value}`) : []),
   ]
   const all = rows || []
   const shown = filter ? all.filter((row) => matches(filter, ...textsOf(row))) : all
@@ -23,7 +24,7 @@ export function List({ title, label = title, rows, columns, keywords, message, e
       ${tools}<${Filter} value=${filter} onChange=${setFilter} />${actions}
     </div>
     ${children}
-    ${shown.length ? html`<${Rows} label=${label} rows=${shown} columns=${columns} ...${table} />` : html`<${Note}>${note}<//>`}
+    ${shown.length ? html`<${Rows} label=${label} rows=${shown} columns=${columns} isPage ...${table} />` : html`<${Note}>${note}<//>`}
   </div>`
 }
 

@@ -11,7 +11,8 @@ import { Icon } from './icons.js'
 import { Menu, VIEWS } from './menu.js'
 import { ObjectPage } from './object.js'
 import { withCode } from './parts.js'
-import { href, route } from './route.js'
+import { begin as beginPermissions, home, loadMe, mayApply, me } from './permissions.js'
+import { href, markHandled, route, updateAddress } from './route.js'
 import { begin as beginStore, lookAt, store, subscribe, travel } from './store.js'
 import { TimeBar } from './timebar.js'
 import { begin as beginUsage } from './usage.js'
@@ -22,7 +23,7 @@ const TICK_MS = 5000 // redraw periodically, to update ages
 const REJECTED = 'The cluster no longer accepts your credentials: they have been revoked, or have expired.'
 const RESTARTED = 'You are signed out, because `steer ui` was started again.'
 
-function Page({ user }) {
+function Page() {
   const [, redraw] = useState(0)
   const [isMenuOpen, setMenuOpen] = useState(false)
   const main = useRef()
@@ -30,28 +31,17 @@ function Page({ user }) {
   const { parts, asked } = route()
   const [view = 'overview', ...rest] = parts
   useLayoutEffect(() => {
-    let handledHash
     const rerender = () => redraw((count) => count + 1)
     const onHashChange = () => {
-      handledHash = location.hash
-      const { asked: params } = route()
-      const at = Date.parse(params.get('at')) || null
-      if ((params.get('namespace') || '') !== store.namespace) lookAt(params.get('namespace') || '')
+      markHandled()
+      const at = Date.parse(route().asked.get('at')) || null
+      if (askedNamespace() !== store.namespace) lookAt(askedNamespace())
       if (at !== (store.past?.time ?? null)) travel(at)
       rerender()
       setMenuOpen(false)
       main.current?.focus({ preventScroll: true })
     }
-    const stop = subscribe(() => {
-      if (location.hash !== handledHash) return // its hashchange event is still to come
-      const { parts: currentParts, asked: params } = route()
-      params.delete('at')
-      params.delete('namespace')
-      const hash = href(currentParts, params) // includes the selected namespace and time
-      if (hash !== location.hash) history.replaceState(null, '', hash)
-      handledHash = location.hash
-      rerender()
-    })
+    const stop = subscribe(() => updateAddress() && rerender())
     addEventListener('hashchange', onHashChange)
     const timer = setInterval(rerender, TICK_MS)
     onHashChange()
@@ -87,11 +77,11 @@ function Page({ user }) {
       <${Finder} view=${data} />
       <${Namespaces} view=${data} />
       ${
-        canAct()
+        canAct() && mayApply()
           ? html`<a class="button" href=${href(['apply'])}>Apply YAML</a>`
-          : html`<span class="faint" title="Changes need steer ui without --read-only, and the present time.">Read-only</span>`
+          : html`<span class="faint" title="Changes need a role that allows them, steer ui without --read-only, and the present time.">Read-only</span>`
       }
-      <span class="user faint" title=${user.groups.join(', ')}>${user.user}</span>
+      <span class="user faint" title=${me.groups.join(', ')}>${me.user}</span>
     </header>
     <${Outdated} view=${data} />
     <div class="frame">
@@ -105,11 +95,21 @@ function Page({ user }) {
   `
 }
 
+// A user of some namespaces sees one at a time: that of the object that is shown, or else the selected one.
+function askedNamespace() {
+  const { parts, asked } = route()
+  const selected = asked.get('namespace') || ''
+  if (!me.namespaces.length) return selected
+  const ofObject = parts[0] === 'object' && parts[4] !== '-' && parts[4]
+  return ofObject || selected || store.namespace || home()
+}
+
 function Namespaces({ view }) {
-  const known = new Set([...view.list('namespaces').map((namespace) => namespace.name), about.namespace || 'default', store.namespace])
+  const listed = view.list('namespaces').map((namespace) => namespace.name)
+  const known = new Set([...(me.namespaces.length ? me.namespaces : [...listed, about.namespace || 'default']), store.namespace])
   const choose = ({ target }) => lookAt(target.value)
   return html`<select class="namespaces" aria-label="Namespace" onChange=${choose}>
-    <option value="" selected=${!store.namespace}>All namespaces</option>
+    ${!me.namespaces.length && html`<option value="" selected=${!store.namespace}>All namespaces</option>`}
     ${[...known]
       .filter(Boolean)
       .sort()
@@ -144,9 +144,8 @@ function SignIn({ message }) {
 
 async function begin() {
   const refused = await beginSession()
-  let user
   try {
-    user = await call('me')
+    await loadMe()
   } catch (error) {
     render(
       error.code === 401
@@ -156,10 +155,12 @@ async function begin() {
     )
     return
   }
+  store.namespace = askedNamespace()
+  beginPermissions()
   beginStore()
   beginUsage()
   await discover() // links need the kinds' plurals
-  render(html`<${Page} user=${user} />`, document.body)
+  render(html`<${Page} />`, document.body)
 }
 
 begin()

@@ -1,15 +1,17 @@
 // The views, and the menu that leads to them.
 
 import { html } from './vendor/htm-preact.js'
+import { about } from './api.js'
 import { presentOnly } from './availability.js'
 import { ComposeReleases } from './composereleases.js'
 import { Events } from './events.js'
 import { Icon } from './icons.js'
 import { Backups, Images, Projects, Releases, Trash, Users } from './inventory.js'
-import { Kinds, kindTabs } from './kinds.js'
+import { Kinds, kindTabs, offeredKinds } from './kinds.js'
 import { Monitoring, MonitoringMenu } from './monitoring.js'
 import { NodeList } from './nodes.js'
 import { Overview } from './overview.js'
+import { may, offersList } from './permissions.js'
 import { PodList } from './pods.js'
 import { ProblemHistory } from './problems.js'
 import { href } from './route.js'
@@ -18,22 +20,26 @@ import { WorkMenu } from './work.js'
 import { Workloads } from './workloads.js'
 
 const inGroup = (group, ...plurals) => plurals.map((plural) => `${plural}.${group}`)
-const tabbed = (view, label, ...members) => ({ [view]: [label, kindTabs(view, label, members.flat())] })
+const tabbed = (view, label, ...members) => ({
+  [view]: [label, kindTabs(view, label, members.flat()), () => offeredKinds(members.flat()).length > 0],
+})
+const listing = (resource, namespaced) => () => offersList(resource, namespaced)
+const hasBackups = () => about.hasRepository || may('get', 'backupschedules.cluster') !== false
 
-// heading: { the view's name in addresses: [label, component] }
+// heading: { the view's name in addresses: [label, component, whether the menu offers it] }
 const SECTIONS = {
-  '': { overview: ['Overview', Overview], problems: ['Problem history', ProblemHistory], events: ['Events', Events] },
+  '': { overview: ['Overview', Overview], problems: ['Problem history', ProblemHistory], events: ['Events', Events, listing('events')] },
   Applications: {
     workloads: ['Workloads', Workloads],
-    pods: ['Pods', PodList],
+    pods: ['Pods', PodList, listing('pods')],
     ...tabbed('autoscalers', 'Autoscalers', inGroup('autoscaling', 'horizontalpodautoscalers')),
-    releases: ['Helm releases', Releases],
-    compose: ['Compose projects', Projects],
+    releases: ['Helm releases', Releases, listing('secrets')],
+    compose: ['Compose projects', Projects, listing('deployments.apps')],
     composereleases: ['Compose releases', ComposeReleases],
     images: presentOnly('Images', Images),
   },
   Resources: {
-    services: ['Services', Services],
+    services: ['Services', Services, listing('services')],
     ...tabbed(
       'routes',
       'Routes',
@@ -47,7 +53,7 @@ const SECTIONS = {
       inGroup('core', 'persistentvolumeclaims', 'persistentvolumes'),
       inGroup('storage.k8s.io', 'storageclasses'),
     ),
-    trash: presentOnly('Deleted volumes', Trash),
+    trash: presentOnly('Deleted volumes', Trash, listing('persistentvolumeclaims')),
     ...tabbed(
       'configuration',
       'Configuration',
@@ -56,10 +62,10 @@ const SECTIONS = {
     ),
   },
   Cluster: {
-    nodes: ['Nodes', NodeList],
+    nodes: ['Nodes', NodeList, listing('nodes', false)],
     ...tabbed('namespaces', 'Namespaces', inGroup('core', 'namespaces')),
-    users: presentOnly('Users', Users),
-    backups: presentOnly('Backups', Backups),
+    users: presentOnly('Users', Users, listing('users.cluster', false)),
+    backups: presentOnly('Backups', Backups, hasBackups),
     kinds: ['All kinds', Kinds],
   },
 }
@@ -75,7 +81,8 @@ export const Menu = ({ current, isOpen, close }) =>
       ([heading, views]) => html`
         ${heading && html`<p>${heading}</p>`}
         ${Object.entries(views).map(
-          ([name, [label]]) => html`<a href=${href([name])} aria-current=${name === current ? 'page' : null}><${Icon} name=${name} />${label}</a>`,
+          ([name, [label, , isOffered = () => true]]) =>
+            isOffered() && html`<a href=${href([name])} aria-current=${name === current ? 'page' : null}><${Icon} name=${name} />${label}</a>`,
         )}
       `,
     )}

@@ -17,6 +17,7 @@ import { apiPath, discovery } from './discovery.js'
 import { History } from './history.js'
 import { Log } from './log.js'
 import { Age, Mark, Name, Note, Section, refusal } from './parts.js'
+import { may } from './permissions.js'
 import { Pods } from './pods.js'
 import { href, hrefOf } from './route.js'
 import { Way } from './services.js'
@@ -125,10 +126,11 @@ export function ObjectPage({ view, parts, asked }) {
   const pods = isPod ? [about] : about?.pods || view.list('pods').filter((pod) => pod.owner && pod.owner.uid === metadata.uid)
   const isWorkload = Boolean(object.spec?.template || object.spec?.jobTemplate) && BUILT_IN.includes(object.apiVersion)
   const hasContainers = kind !== 'Node' && (kind === 'Pod' || isWorkload || pods.length > 0)
+  const mayOnPods = (verb, subresource) => may(verb, `pods/${subresource}`, objectRef.namespace, isPod ? objectRef.name : '')
   const tabs = {
     '': 'Overview',
-    ...(hasContainers && { log: 'Logs' }),
-    ...(hasContainers && canAct() && { terminal: 'Terminal' }),
+    ...(hasContainers && mayOnPods('get', 'log') !== false && { log: 'Logs' }),
+    ...(hasContainers && canAct() && mayOnPods('create', 'exec') !== false && { terminal: 'Terminal' }),
     history: 'History',
     yaml: 'YAML',
   }

@@ -46,7 +46,7 @@ export function Overview({ view, inside, diagnosis }) {
         ${
           all.length > 0
             ? html`<${Nodes} view=${view} all=${all} inside=${inside} />`
-            : html`<${Section} title="Nodes">${refusal(view, 'nodes') || NO_NODE}<//>`
+            : view.of.nodes.state === 'live' && html`<${Section} title="Nodes">${NO_NODE}<//>`
         }
         <${Section} title="Workloads" tools=${visibleWorkloads.length > MAX_WORKLOADS && html`<a class="more" href=${href(['workloads'])}>Show all</a>`}>
           ${

@@ -1,8 +1,8 @@
 // Small components and hooks that several views share.
 
-import { html, useEffect, useMemo, useRef, useState } from './vendor/htm-preact.js'
+import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from './vendor/htm-preact.js'
 import { fullTime, span } from './format.js'
-import { hrefOf } from './route.js'
+import { hrefOf, route, updateAddress } from './route.js'
 import { store } from './store.js'
 
 const COPIED_MS = 1500
@@ -46,6 +46,22 @@ export function useRemembered(name, initial) {
     redraw((count) => count + 1)
   }
   return [remembered.get(name) ?? initial, set]
+}
+
+// Like `useRemembered`, for a text that is also the address' `parameter`, unless that is ''. The address wins.
+export function useParameter(parameter, name, initial = '') {
+  const [last, remember] = useRemembered(name, initial)
+  const value = (parameter ? route().asked.get(parameter) : null) ?? last
+  const publish = (text) => parameter && updateAddress({ [parameter]: text === initial ? '' : text })
+  useLayoutEffect(() => {
+    remembered.set(name, value)
+    publish(value)
+  })
+  const set = (text) => {
+    publish(text)
+    remember(text)
+  }
+  return [value, set]
 }
 
 // The result of a request, made again after `delay` ms when `inputs` change: { value }, { message }, or {} meanwhile.

@@ -4,7 +4,7 @@ import { html, useState } from './vendor/htm-preact.js'
 import { get } from './api.js'
 import { fullTime, span } from './format.js'
 import { Icon } from './icons.js'
-import { Age, Choice, CommandLine, Filter, Mark, Note, Section, matches, usePolled, useRemembered } from './parts.js'
+import { Age, Choice, CommandLine, Filter, Mark, Note, Section, matches, useParameter, usePolled } from './parts.js'
 import { hrefOf } from './route.js'
 import { sorted } from './sorting.js'
 import { store } from './store.js'
@@ -35,13 +35,13 @@ function asOfSelectedTime(record) {
 }
 
 export function ProblemHistory() {
-  const [filter, setFilter] = useRemembered('filter of problems', '')
-  const [order, setOrder] = useRemembered('order of problems', 'Newest')
+  const [filter, setFilter] = useParameter('filter', 'filter of problems')
+  const [order, setOrder] = useParameter('order', 'order of problems', 'Newest')
   const [since, setSince] = useState('7d')
   const query = String(new URLSearchParams({ namespace: store.namespace, since }))
   const { value, message } = usePolled(() => get(`/problems?${query}`), [query], POLL_MS)
   const records = (value?.records || []).flatMap(asOfSelectedTime)
-  const shown = ORDERS[order](records.filter((record) => matches(filter, textOf(record))))
+  const shown = (Object.hasOwn(ORDERS, order) ? ORDERS[order] : ORDERS.Newest)(records.filter((record) => matches(filter, textOf(record))))
   const full = (value?.full || []).map((name) => (name ? `namespace ${name}` : 'cluster-scoped objects'))
   const period = html`<select aria-label="Period" onChange=${({ target }) => setSince(target.value)}>
     ${Object.entries(PERIODS).map(([age, text]) => html`<option value=${age} selected=${age === since}>${text}</option>`)}

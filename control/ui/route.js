@@ -22,10 +22,39 @@ export function place({ kind, apiVersion }) {
   return known ? [known.group, known.version, known.plural] : [group, version, pluralOf(kind)]
 }
 
+function decoded(part) {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    return part // a stray %
+  }
+}
+
 export function route() {
-  const [path, query] = location.hash.replace(/^#\/?/, '').split('?')
-  const asked = new URLSearchParams(query)
-  return { parts: path.split('/').filter(Boolean).map(decodeURIComponent), asked }
+  const [path, ...query] = location.hash.replace(/^#\/?/, '').split('?')
+  return { parts: path.split('/').filter(Boolean).map(decoded), asked: new URLSearchParams(query.join('?')) }
+}
+
+let handledHash = null
+
+// Say that the page shows the browser's address.
+export function markHandled() {
+  handledHash = location.hash
+}
+
+// Put the selected namespace and time into the address, and set or remove other parameters, without a step in the browser's
+// history. Returns false if the user has just gone to another address, whose hashchange event is still to come.
+export function updateAddress(parameters = {}) {
+  if (location.hash !== handledHash) return false
+  const { parts, asked } = route()
+  for (const [name, value] of Object.entries({ ...parameters, at: '', namespace: '' })) {
+    if (value) asked.set(name, value)
+    else asked.delete(name)
+  }
+  const hash = href(parts, asked)
+  if (hash !== location.hash) history.replaceState(null, '', hash)
+  markHandled()
+  return true
 }
 
 // Build a dashboard URL that keeps the selected time and namespace.

@@ -4,8 +4,9 @@
 // is what it shows, by default the value. A `number` is aligned to the right, and sorted in descending order first.
 
 import { html } from './vendor/htm-preact.js'
-import { useRemembered } from './parts.js'
+import { useParameter } from './parts.js'
 import { sorted } from './sorting.js'
+import { store } from './store.js'
 import { useViewport } from './viewport.js'
 
 const PAGE_ROWS = 15 // that Page Up and Page Down move by
@@ -39,14 +40,22 @@ function Cell({ column: { label, value, cell = value, number }, row }) {
   return html`<span role="cell" data-label=${label} class=${number ? 'number' : ''}>${cell(row)}</span>`
 }
 
+// An order is written as the column's label, with a minus before it if it is descending.
+function useOrder(parameter, name) {
+  const [text, setText] = useParameter(parameter, name)
+  const order = text ? { label: text.replace(/^-/, ''), isDescending: text.startsWith('-') } : null
+  return [order, (next) => setText(next ? `${next.isDescending ? '-' : ''}${next.label}` : '')]
+}
+
 // `label` also names the table's order, which stays while the page is open. `innerRows(row)` are shown below a row.
-export function Rows({ label, rows, columns, keyOf = (_, index) => index, innerRows }) {
-  const [order, setOrder] = useRemembered(`order of ${label}`, null)
+// A table that `isPage` has its order in the address, and keeps its scroll position.
+export function Rows({ label, rows, columns, keyOf = (_, index) => index, innerRows, isPage }) {
+  const [order, setOrder] = useOrder(isPage ? 'order' : '', `order of ${label}`)
   const sortedBy = columns.find((column) => column.value && column.label === order?.label)
   const outer = sortedBy ? sorted(rows, sortedBy.value, order.isDescending) : rows
   const ordered = innerRows ? outer.flatMap((row) => [row, ...innerRows(row)]) : outer
   const keys = ordered.map(keyOf)
-  const { box, onScroll, isPartial, first, last, above, below, focus } = useViewport(keys)
+  const { box, onScroll, isPartial, first, last, above, below, focus } = useViewport(keys, isPage && `${label}/${store.namespace}`)
 
   const onKeyDown = (event) => {
     const row = event.target.closest?.('[data-index]')

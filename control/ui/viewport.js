@@ -8,14 +8,18 @@ const LEAST_HEIGHT = 36 // px of a row, as tables.css has it
 const STEP = 200 // px of scrolling between renders
 const OVERSCAN = 600 // px above and below the rows in sight
 
+const places = new Map()
+
 // `keys` identify the rows, whose elements have `data-index`. Returns:
 // - `box`, a ref for the element that scrolls, and its handler `onScroll`;
 // - the range of rows to render, from `first` to before `last`, and the px that stand for those `above` and `below`;
 // - `focus`, which scrolls to the row with an index and focuses it.
-export function useViewport(keys) {
+// A table with a `name` comes back at the position at which it was left.
+export function useViewport(keys, name) {
   const box = useRef()
-  const heights = useRef(new Map()).current
-  const [top, setTop] = useState(0)
+  const [place] = useState(() => places.get(name) || { scrollTop: 0, heights: new Map() })
+  const { heights } = place
+  const [top, setTop] = useState(place.scrollTop)
   const [focused, setFocused] = useState(null)
   const isPartial = keys.length > MAX_WHOLE
 
@@ -28,6 +32,10 @@ export function useViewport(keys) {
   const last = isPartial ? Math.min(keys.length, rowAt(start + innerHeight + OVERSCAN) + 1) : keys.length
 
   useLayoutEffect(() => {
+    box.current.scrollTop = place.scrollTop
+    if (name) places.set(name, place)
+  }, [])
+  useLayoutEffect(() => {
     if (!isPartial) return
     for (const row of box.current.querySelectorAll('[data-index]')) heights.set(keys[row.dataset.index], row.offsetHeight)
   })
@@ -35,7 +43,10 @@ export function useViewport(keys) {
     if (focused) box.current.querySelector(`[data-index="${focused.index}"] :is(a, button:not(.open))`)?.focus()
   }, [focused])
 
-  const onScroll = () => isPartial && setTop(Math.floor(box.current.scrollTop / STEP) * STEP)
+  const onScroll = () => {
+    place.scrollTop = box.current.scrollTop
+    if (isPartial) setTop(Math.floor(place.scrollTop / STEP) * STEP)
+  }
   const focus = (index) => {
     if (index < first || index >= last) setTop(offsets[index])
     setFocused({ index })

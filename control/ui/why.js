@@ -7,6 +7,7 @@ import { apiPath } from './discovery.js'
 import { levelOf } from './health.js'
 import { Icon } from './icons.js'
 import { Age, CommandLine, Mark, usePolled } from './parts.js'
+import { mayOn } from './permissions.js'
 import { hrefOf, hrefOfText } from './route.js'
 import { scope, store } from './store.js'
 
@@ -26,6 +27,9 @@ const Prose = ({ text }) =>
   sentence(text)
     .split(CODE)
     .map((part, index) => (index % 3 === 0 ? part : part && html`<code>${part}</code>`))
+
+const canFix = (patch) =>
+  patch && canAct() && (patch.recreate ? ['delete', 'create'] : ['patch']).every((verb) => mayOn(verb, patch.object))
 
 // The explanation on an object's page.
 export function Why({ parts, object, about, pods }) {
@@ -87,7 +91,7 @@ export function ProblemRow({ answer }) {
     <summary>
       <${Mark} level=${levelOf(answer)} />
       <span><strong>${problem}</strong> ${cause && html`<span class="cause"><${Prose} text=${cause} /></span>`}</span>
-      ${patch && canAct() && html`<small class="pill">Fix available</small>`}<${Icon} name="chevron" />
+      ${canFix(patch) && html`<small class="pill">Fix available</small>`}<${Icon} name="chevron" />
     </summary>
     <div class="diagnosis">
       <dl>
@@ -102,11 +106,11 @@ export function ProblemRow({ answer }) {
 
 const FixRow = ({ answer: { fix, command, patch } }) =>
   (fix || command) &&
-  html`<dt>Fix</dt><dd>${fix && html`<${Prose} text=${fix} />`}${command && !(patch && canAct()) && html`<${CommandLine} text=${command} />`}</dd>`
+  html`<dt>Fix</dt><dd>${fix && html`<${Prose} text=${fix} />`}${command && !canFix(patch) && html`<${CommandLine} text=${command} />`}</dd>`
 
 const Actions = ({ answer, children }) =>
   html`<div class="actions">
-    ${answer.patch && canAct() && html`<button type="button" class="primary" onClick=${() => openFix(answer)}>Fix</button>`}${children}
+    ${canFix(answer.patch) && html`<button type="button" class="primary" onClick=${() => openFix(answer)}>Fix</button>`}${children}
   </div>`
 
 // The details by kind. Log lines and settings are code.

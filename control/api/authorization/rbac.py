@@ -14,7 +14,7 @@ authorization fails closed.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -130,6 +130,10 @@ class Roles:
         """Return a caller's rules in a namespace ("" is cluster-wide), and any resolution errors."""
         rights = self._rights_of(caller)
         return list(rights.within(namespace)), rights.problem(namespace)
+
+    def rules_by_namespace(self, caller: Caller) -> Mapping[str, Sequence[Rule]]:
+        """Return the rules of a caller's bindings, by the bindings' namespaces ("" is cluster-wide)."""
+        return self._rights_of(caller).rules
 
     def rules_of_role(self, kind: str, name: str, namespace: str) -> tuple[Rule, ...] | None:
         """Return the rules of the role that a binding in `namespace` names, or None if there is no such role."""

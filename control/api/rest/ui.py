@@ -1,7 +1,8 @@
 """The dashboard at /ui: its static files, and the few calls that it needs beyond the Kubernetes API.
 
     /ui/             the files of `control/ui`, for anyone: they contain no cluster data
-    /ui/api/me       who the caller is
+    /ui/api/me       who the caller is, and their namespaces
+    /ui/api/may      whether the caller has some permissions: `questions`
     /ui/api/moment   which revision was the newest at a point in time: `at`
     /ui/api/health   the health of all objects: `namespace`, `at`
     /ui/api/changes  the users' latest changes: `namespace`, `limit`, `at`
@@ -37,7 +38,7 @@ from control.api.handlers import Handlers
 from control.api.methods import GROUP
 from control.api.metrics import traffic
 from control.api.requestinfo import unknown_path
-from control.api.rest import query, responses
+from control.api.rest import query, responses, uipermissions
 from control.api.rest.query import Query
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
@@ -96,6 +97,7 @@ class PageRoutes:
         self._prometheus = prometheus
         self._calls: Mapping[str, Callable[[Query, Caller], Awaitable[Any]]] = {
             "me": self._me,
+            "may": self._may,
             "moment": self._point_in_time,
             "health": self._health,
             "changes": self._changes,
@@ -119,7 +121,10 @@ class PageRoutes:
         return responses.document(await call(parameters, caller))
 
     async def _me(self, _parameters: Query, caller: Caller) -> Any:
-        return {"user": caller.user, "groups": sorted(caller.groups)}
+        return uipermissions.describe(self._handlers.context.authorizer, caller)
+
+    async def _may(self, parameters: Query, caller: Caller) -> Any:
+        return uipermissions.decide(self._handlers.context.authorizer, caller, parameters.get("questions", ""))
 
     async def _point_in_time(self, parameters: Query, caller: Caller) -> Any:
         return MessageToDict(await self._handlers.moment(pb.MomentRequest(at=parameters.get("at", "")), caller))

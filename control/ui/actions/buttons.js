@@ -5,6 +5,7 @@ import { get } from '../api.js'
 import { apiPath } from '../discovery.js'
 import { span } from '../format.js'
 import { Note, usePolled } from '../parts.js'
+import { may, mayOn } from '../permissions.js'
 import { store } from '../store.js'
 import { VOLUME_CAVEAT, canAct, openAction } from './dialog.js'
 
@@ -27,6 +28,17 @@ const DELETE_CAVEATS = {
   Job: 'Undo cannot bring back the pods, and only the end of their logs is kept. A Job that has not finished starts again.',
 }
 
+// By action: whether the user may perform it on an object.
+const PERMISSIONS = {
+  scale: (object) => mayOn('patch', object, 'scale'),
+  restart: (object) => mayOn('patch', object),
+  rollback: (object) => mayOn('patch', object),
+  run: (object) => may('create', 'jobs.batch', object.metadata.namespace),
+  cordon: (object) => mayOn('patch', object),
+  drain: (object) => mayOn('patch', object) && may('list', 'pods'),
+  delete: (object) => mayOn('delete', object),
+}
+
 // The fields of a request that identify an object.
 export const target = ({ apiVersion, kind, metadata: { namespace = '', name, uid } }) => ({
   apiVersion,
@@ -44,7 +56,7 @@ export function ActionButtons({ object }) {
   const open = ({ request, ...action }) =>
     openAction({ title: titleOf(action.verb.replace(' now', ''), object), ...action, request: { ...target(object), ...request } })
   return html`<div class="actions" role="group" aria-label="Actions">
-    ${actionsOf(object).map((action) => html`<button type="button" key=${action.verb} onClick=${() => open(action)}>${action.verb}</button>`)}
+    ${actionsOf(object).filter((action) => PERMISSIONS[action.request.action](object)).map((action) => html`<button type="button" key=${action.verb} onClick=${() => open(action)}>${action.verb}</button>`)}
   </div>`
 }
 

@@ -2,6 +2,7 @@
 
 import { html, useRef, useState } from '../vendor/htm-preact.js'
 import { CopyButton, Note } from '../parts.js'
+import { mayApply, mayOn } from '../permissions.js'
 import { changed, scope } from '../store.js'
 import { drafts } from '../work.js'
 import { lines, text as yamlText } from '../yaml.js'
@@ -111,7 +112,7 @@ export function Yaml({ parts, object, isSecret, gone }) {
   }
   return html`<div class="fill">
     <div class="choices">
-      ${canAct() && !gone && html`<button type="button" onClick=${edit}>${isMasked ? 'Show values and edit' : 'Edit'}</button>`}
+      ${canAct() && !gone && mayOn('patch', object) && html`<button type="button" onClick=${edit}>${isMasked ? 'Show values and edit' : 'Edit'}</button>`}
       <${CopyButton} text=${yamlText(shown)} />
       ${isSecret && html`<label><input type="checkbox" checked=${revealed} onChange=${() => setRevealed(!revealed)} /> Show values</label>`}
     </div>
@@ -124,7 +125,7 @@ export function Yaml({ parts, object, isSecret, gone }) {
 export function ApplyPage() {
   const [saved, setDraft] = useDraft(['apply'], 'YAML to apply')
   const draft = saved || { original: '', text: '' }
-  if (!canAct()) return html`<div class="fill"><${Note}>The dashboard is read-only here.<//></div>`
+  if (!canAct() || !mayApply()) return html`<div class="fill"><${Note}>The dashboard is read-only here.<//></div>`
   const review = () =>
     openAction({
       title: 'Apply YAML',

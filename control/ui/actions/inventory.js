@@ -2,20 +2,27 @@
 
 import { html } from '../vendor/htm-preact.js'
 import { fullTime } from '../format.js'
+import { may } from '../permissions.js'
 import { scope, store } from '../store.js'
 import { Field, openCommand } from './command.js'
 import { VOLUME_CAVEAT, openAction } from './dialog.js'
 
+// An action is offered if it `isAllowed`.
 export const Buttons = ({ actions }) =>
-  actions.filter(Boolean).map((action) => {
+  actions.filter((action) => action?.isAllowed).map((action) => {
     const title = [action.verb, action.subject].filter(Boolean).join(' ')
     const open = () => (action.command ? openCommand : openAction)({ title, ...action })
     return html`<button type="button" key=${action.verb} aria-label=${title} onClick=${open}>${action.verb}</button>`
   })
 
+// The images that all namespaces share are authorized by their paths.
+const mayOnImages = (verb, namespace) =>
+  namespace ? may(verb, 'images.steersman.io', namespace) : may(verb === 'create' ? 'put' : verb, '/v2/')
+
 export const pullImage = () => ({
   verb: 'Pull image',
   command: 'pull-image',
+  isAllowed: mayOnImages('create', store.namespace),
   parameters: { namespace: store.namespace },
   fields: { image: { label: 'Image', hint: 'nginx:1.27' } },
 })
@@ -28,6 +35,7 @@ export function imageActions({ name, tag, namespace }) {
       ...common,
       verb: 'Tag',
       command: 'tag-image',
+      isAllowed: mayOnImages('create', namespace),
       fields: { tag: { label: 'New name', hint: 'web:stable' } },
       caveat: 'An image that already has the new name loses it.',
     },
@@ -35,6 +43,7 @@ export function imageActions({ name, tag, namespace }) {
       ...common,
       verb: 'Remove',
       command: 'remove-image',
+      isAllowed: mayOnImages('delete', namespace),
       dangerous: true,
       caveat:
         'This cannot be undone. Running containers are not affected, but new pods can no longer pull this image from the cluster.',
@@ -56,6 +65,7 @@ export function releaseActions({ name, namespace, status, revisions }) {
       verb: 'Roll back',
       subject,
       command: 'roll-back-release',
+      isAllowed: may('create', 'secrets', namespace),
       parameters: { name, namespace, revision: preferred.labels.version },
       fields: { revision: { label: 'Revision', options } },
       caveat:
@@ -65,6 +75,7 @@ export function releaseActions({ name, namespace, status, revisions }) {
       verb: 'Uninstall',
       subject,
       command: 'uninstall-release',
+      isAllowed: may('update', 'secrets', namespace),
       parameters: { name, namespace },
       dangerous: true,
       typed: name,
@@ -81,6 +92,7 @@ export function projectActions({ name, namespace }) {
     verb: label,
     subject: `project ${name}`,
     request: { action: 'compose', namespace, project: name, verb },
+    isAllowed: may(verb === 'down' ? 'delete' : 'patch', 'deployments.apps', namespace),
     caveat,
   })
   return [
@@ -100,15 +112,17 @@ export function projectActions({ name, namespace }) {
 export const backUp = (hasRepository) => ({
   verb: 'Back up now',
   command: hasRepository ? 'create-backup' : 'run-backup-schedule',
+  isAllowed: may('list', 'secrets'),
   caveat: `Writes to a volume may wait while it is copied.${hasRepository ? '' : ' The backup counts towards the number that the schedule keeps.'}`,
 })
 
 export const backupActions = ({ id }) => [
-  { verb: 'Verify', subject: `backup ${id}`, command: 'verify-backup', parameters: { backup: id } },
+  { verb: 'Verify', subject: `backup ${id}`, command: 'verify-backup', parameters: { backup: id }, isAllowed: true },
   {
     verb: 'Restore',
     subject: `from backup ${id}`,
     command: 'restore-backup',
+    isAllowed: may('create', 'persistentvolumeclaims', store.namespace),
     parameters: { backup: id, namespace: store.namespace },
     fields: {
       namespace: { label: 'Namespace' },
@@ -127,6 +141,7 @@ export function volumeActions({ name: volume, claim: key, status }) {
       ...common,
       verb: 'Restore',
       command: 'restore-volume',
+      isAllowed: may('create', 'persistentvolumeclaims', common.parameters.namespace),
       // An administrator's explicit namespace hands the data over. Other users need it only to find the volume.
       parameters: { volume, claim, namespace: store.live.of.pods.limited ? common.parameters.namespace : '' },
       fields: {
@@ -139,6 +154,7 @@ export function volumeActions({ name: volume, claim: key, status }) {
       ...common,
       verb: 'Erase',
       command: 'erase-volume',
+      isAllowed: may('delete', 'persistentvolumeclaims', common.parameters.namespace),
       dangerous: true,
       typed: claim || volume,
       caveat: 'This erases the data at once, and cannot be undone. It may be the newest copy of that data.',
@@ -149,6 +165,7 @@ export function volumeActions({ name: volume, claim: key, status }) {
 export const addUser = () => ({
   verb: 'Add user',
   command: 'add-user',
+  isAllowed: may('create', 'users.cluster'),
   parameters: { namespace: scope(), role: 'view' },
   fields: {
     name: { label: 'User name' },
@@ -164,6 +181,7 @@ export const userActions = ({ name, status }) => [
     verb: 'Revoke',
     subject: `user ${name}`,
     command: 'revoke-user',
+    isAllowed: may('delete', 'users.cluster', '', name),
     parameters: { name },
     dangerous: true,
     caveat: "The user's certificates, tokens and open sessions stop working at once. To give access back, add the user again.",

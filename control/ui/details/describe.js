@@ -105,7 +105,7 @@ const SETTINGS = {
     Volume: link('PersistentVolume', spec.volumeName),
     Requested: spec.resources?.requests?.storage,
     Capacity: status.capacity?.storage,
-    Used: html`<${ClaimUsage} metadata=${metadata} />`,
+    Used: html`<${ClaimUsage} metadata=${metadata} capacity=${status?.capacity?.storage} />`,
     'Access modes': spec.accessModes?.join(', '),
     'Storage class': link('StorageClass', spec.storageClassName),
   }),
