@@ -4,7 +4,7 @@
 import { html, useEffect, useLayoutEffect, useRef, useState } from './vendor/htm-preact.js'
 import { findDeleted, keptLog } from './deletedpods.js'
 import { fullTime, plural } from './format.js'
-import { readLines, useLines } from './logstreams.js'
+import { byTime, readLines, useLines } from './logstreams.js'
 import { Choice, Note, save, useLoaded } from './parts.js'
 import { store } from './store.js'
 

@@ -22,7 +22,7 @@ function parseLine(line, source) {
   return { id: (lastId += 1), source, time, text: line.slice(stamp.length).replace(ESCAPE_CODES, '').replace(/\r$/, '') }
 }
 
-const byTime = (a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : 0)
+export const byTime = (a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : 0)
 
 const podPath = ({ namespace, name }) => apiPath(['core', 'v1', 'pods', namespace, name])
 

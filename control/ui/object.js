@@ -13,10 +13,10 @@ import { Description, Related } from './details/describe.js'
 import { Facts, code, link, reference } from './details/facts.js'
 import { UsageGraphs } from './details/graphs.js'
 import { TrafficGraph } from './details/traffic.js'
-import { apiPath, discovery } from './discovery.js'
+import { METADATA, apiPath, discovery, listKind } from './discovery.js'
 import { History } from './history.js'
 import { Log } from './log.js'
-import { Age, Mark, Name, Note, Section, refusal } from './parts.js'
+import { Age, Mark, Name, Note, Section, refusal, usePolled } from './parts.js'
 import { may } from './permissions.js'
 import { Pods } from './pods.js'
 import { href, hrefOf } from './route.js'
@@ -25,6 +25,8 @@ import { revisionQuery, store } from './store.js'
 import { Why } from './why.js'
 
 const RETRY_MS = 3000
+const OWNERS_POLL_MS = 60000
+const REPLICA_SETS = { group: 'apps', version: 'v1', plural: 'replicasets', namespaced: true }
 const MAX_EVENTS = 40 // in the summary
 const BUILT_IN = ['v1', 'apps/v1', 'batch/v1'] // custom kinds may have the same names as theirs
 
@@ -80,6 +82,18 @@ function useObject(parts) {
   return state
 }
 
+// The UIDs that own an object's pods: its own, and those of the ReplicaSets of a custom workload.
+function useOwners(view, object) {
+  const { uid, namespace } = object?.metadata || {}
+  const isCustom = Boolean(namespace) && !BUILT_IN.includes(object.apiVersion)
+  const sets = isCustom ? view.list('pods').filter((pod) => pod.namespace === namespace && pod.owner?.kind === 'ReplicaSet') : []
+  const load = async () =>
+    sets.length && listKind(REPLICA_SETS, view.revision ? revisionQuery(view.revision) : '', METADATA, namespace)
+  const { value } = usePolled(load, [uid, view, String([...new Set(sets.map((pod) => pod.owner.uid))])], OWNERS_POLL_MS)
+  const owned = (value?.items || []).filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
+  return [uid, ...owned.map(({ metadata }) => metadata.uid)]
+}
+
 // tabs: { name: label }. The tab '' is the default.
 const Tabs = ({ parts, tabs, tab }) =>
   html`<nav aria-label="About this object">
@@ -115,6 +129,7 @@ function MissingObject({ parts, asked, served: { kind, namespaced } }) {
 
 export function ObjectPage({ view, parts, asked }) {
   const { object, message, gone, isMissing } = useObject(parts)
+  const owners = useOwners(view, object)
   const served = isMissing && discovery.kinds.find(({ group, plural }) => group === parts[0] && plural === parts[2])
   if (served) return html`<${MissingObject} parts=${parts} asked=${asked} served=${served} />`
   if (!object) return html`<div class="scroll"><h1>${parts[4]}</h1><${Note}>${message || 'Loading…'}<//></div>`
@@ -123,7 +138,7 @@ export function ObjectPage({ view, parts, asked }) {
   const about = findDigest(view, objectRef)
   const { level } = about || view.health.of(objectRef)
   const isPod = kind === 'Pod' && Boolean(about)
-  const pods = isPod ? [about] : about?.pods || view.list('pods').filter((pod) => pod.owner && pod.owner.uid === metadata.uid)
+  const pods = isPod ? [about] : about?.pods || view.list('pods').filter((pod) => owners.includes(pod.owner?.uid))
   const isWorkload = Boolean(object.spec?.template || object.spec?.jobTemplate) && BUILT_IN.includes(object.apiVersion)
   const hasContainers = kind !== 'Node' && (kind === 'Pod' || isWorkload || pods.length > 0)
   const mayOnPods = (verb, subresource) => may(verb, `pods/${subresource}`, objectRef.namespace, isPod ? objectRef.name : '')

@@ -188,10 +188,9 @@ def test_a_claim_comes_back_from_the_trash_and_from_a_backup(lab: Lab, namespace
         return lab.in_pod(namespace, "user", script).strip()
 
     def delete_claim() -> None:
-        go(page, "Overview")
+        go(page, "Deleted volumes")
         lab.steer("-n", namespace, "delete", "pod/user", "pvc/data")
         eventually(lambda: re.search(rf"Trashed +{namespace}/", lab.steer("volume", "list")), "it is in the trash")
-        go(page, "Deleted volumes")
 
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "32Mi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": spec}

@@ -28,7 +28,12 @@ ROWS = """list => list.map((row) => ({
     objects: row.querySelector('strong').innerText,
     fields: [...row.querySelectorAll('code')].map((code) => code.textContent),
 }))"""
-POD_EFFECTS = {"created": ["started"], "pending": ["started"], "removed": ["stopped"], "replaced": ["stopped", "started"]}
+POD_EFFECTS = {
+    "created": ["started"],
+    "pending": ["started"],
+    "removed": ["stopped"],
+    "replaced": ["stopped", "started"],
+}
 
 State = dict[str, Document]  # by UID
 Effects = Counter[str]

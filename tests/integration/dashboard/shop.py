@@ -20,6 +20,8 @@ from tests.support.patience import PATIENCE_S, wait_until
 
 WEB = "object/apps/v1/deployments/shop/web"
 SETTINGS = "object/core/v1/configmaps/shop/settings"
+DEPLOY = "create deployment web --image=good --replicas=2"
+CONFIGURE = "create configmap settings --from-literal=a=1 --from-literal=b=1"
 
 
 class Dashboards:

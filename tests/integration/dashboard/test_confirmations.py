@@ -14,15 +14,13 @@ import pytest
 from playwright.sync_api import Locator, Page
 
 from tests.integration.dashboard.judge import happened, promised, state_of
-from tests.integration.dashboard.shop import SETTINGS, WEB, Shop, button, go
+from tests.integration.dashboard.shop import CONFIGURE, DEPLOY, SETTINGS, WEB, Shop, button, go
 from tests.support.patience import wait_until
 
 pytestmark = pytest.mark.suite("dashboard")
 
 CHANGED = "Nothing was done"
 NODE = "object/core/v1/nodes/-/node-1"
-DEPLOY = "create deployment web --image=good --replicas=2"
-CONFIGURE = "create configmap settings --from-literal=a=1 --from-literal=b=1"
 COMPOSE = "compose -f {folder}/compose.yaml -p blog"
 UP = f"{COMPOSE} up --detach"
 ON_NODE_1 = ["cordon node-2", DEPLOY, "rollout status deployment/web", "uncordon node-2"]
@@ -99,9 +97,7 @@ CASES = {
         ["set selector service/web app=other"],
     ),
     "compose stop": Case([UP], "compose", click("Stop project blog"), ["scale deployment/db --replicas=3"]),
-    "compose start": Case(
-        [UP, f"{COMPOSE} stop"], "compose", click("Start project blog"), [f"{COMPOSE} start db"]
-    ),
+    "compose start": Case([UP, f"{COMPOSE} stop"], "compose", click("Start project blog"), [f"{COMPOSE} start db"]),
     "compose restart": Case([UP], "compose", click("Restart project blog"), [f"{COMPOSE} stop db"]),
     "compose remove": Case(
         [f"{UP} web db"], "compose", click("Remove project blog", "Type blog", "blog"), [f"{UP} cache"]

@@ -102,8 +102,10 @@ async def test_a_user_sees_what_they_may_and_why_not_the_rest(rest: Rest, place:
         "/api/v1/namespaces/default/pods", {"metadata": {"name": "other"}, "spec": {"containers": CONTAINERS}}
     )
     async with opened("alice") as page:
-        await page.get_by_text('User "alice" cannot list resource "nodes"').wait_for()
-        await page.evaluate("name => { location.hash = `#/workloads?namespace=${name}` }", namespace)
+        await page.get_by_role("link", name="All kinds").wait_for()
+        await page.evaluate(GO, "nodes")
+        await page.get_by_text("You do not have permission to list nodes.").wait_for()
+        await page.evaluate(GO, f"workloads?namespace={namespace}")
         await page.get_by_role("link", name="hers").wait_for()
         assert await page.get_by_role("link", name="other").count() == 0
     await rest.ask("DELETE", "/api/v1/namespaces/default/pods/other")
@@ -363,6 +365,9 @@ async def test_commands_run_with_the_users_own_permissions(opened: Open) -> None
         await tab_to_and_press(page, "dialog .primary:enabled")
 
     async with opened("alice") as page:
+        await page.route("**/api/may?*", lambda route: route.fulfill(json=[True] * 100))  # to get the button
+        await page.get_by_role("link", name="All kinds").wait_for()
+        await page.reload()
         await add_user(page)
         await page.get_by_text("The command failed").wait_for()
         assert "Forbidden" in await page.get_by_role("log").inner_text()
