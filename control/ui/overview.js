@@ -78,7 +78,7 @@ function Health({ answer, problems, message }) {
     <${Icon} name=${level} />
     <div>
       <h1 aria-live="polite">${heading}${namespace && ` in ${namespace}`}</h1>
-      <p class="faint">${message || coverage}</p>
+      <p class="faint">${message || coverage || (answer?.state === 'unknown' && answer.answer)}</p>
       ${answer && html`<${Hidden} answer=${answer} />`}
     </div>
   </div>`

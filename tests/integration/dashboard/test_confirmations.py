@@ -167,6 +167,12 @@ def test_a_change_of_status_does_not_stop_an_action(shop: Shop, page: Page, name
     assert confirm(page), page.get_by_role("dialog").inner_text()
 
 
+def test_a_deletion_is_shown_again_after_a_colleagues_annotation(shop: Shop, page: Page) -> None:
+    prepare(shop, page, Case([CONFIGURE], SETTINGS, click("Delete"), []))
+    shop.steer("annotate configmap settings needed-by=billing")
+    assert not confirm_and_judge(shop, page)
+
+
 def test_an_undo_is_shown_again_if_it_would_revert_more_than_it_showed(shop: Shop, page: Page) -> None:
     shop.steer(DEPLOY, "create deployment db --image=db --replicas=2", "scale deployment web db --replicas=3")
     shop.steer("scale deployment/db --replicas=2")

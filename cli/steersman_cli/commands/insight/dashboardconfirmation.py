@@ -29,6 +29,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman.v1.simulation_pb2 import Forecast
 from steersman_cli.framework.session import label_of
 
+STATUS_ANNOTATIONS: Final = "deployment.kubernetes.io/"
 TIME_OR_UID: Final = re.compile(
     r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 )
@@ -158,6 +159,12 @@ def _label(thing: Forecast.Thing) -> str:
 def _version_of(document: Document) -> Version:
     metadata = document["metadata"]
     content = {field: value for field, value in document.items() if field not in ("metadata", "status")}
+    content["labels"] = metadata.get("labels") or {}
+    content["annotations"] = {
+        key: TIME_OR_UID.sub("", value)  # some programs keep a heartbeat in an annotation
+        for key, value in (metadata.get("annotations") or {}).items()
+        if not key.startswith(STATUS_ANNOTATIONS)
+    }
     return Version(
         label_of(document["apiVersion"], document["kind"], metadata["name"]), _digest([metadata["uid"], content])
     )
@@ -167,7 +174,7 @@ def _targets(request: Any) -> Iterator[Target]:
     """Yield the existing objects that a request may change."""
     if isinstance(request, pb.BatchRequest):
         for write in request.writes:
-            yield from _targets(getattr(write, write.WhichOneof("write")))
+            yield from _targets(getattr(write, write.WhichOneof("write") or "create"))
     elif isinstance(request, pb.PatchRequest | pb.DeleteRequest):
         kind = f"{request.type.api_version}/{request.type.kind or request.type.resource}".removeprefix("/")
         yield Target(kind, request.namespace, request.name)
