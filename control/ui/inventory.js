@@ -127,7 +127,8 @@ const PROJECT_COLUMNS = [
 ]
 
 export function Projects({ view, inside }) {
-  const columns = PROJECT_COLUMNS.toSpliced(2, 0, useReleaseColumn())
+  const lastRelease = useReleaseColumn()
+  const columns = store.past ? PROJECT_COLUMNS : PROJECT_COLUMNS.toSpliced(2, 0, lastRelease)
   const projects = new Map()
   for (const workload of workloads(view).filter(inside)) {
     const name = workload.labels[PROJECT_LABEL]

@@ -35,7 +35,7 @@ const SECTIONS = {
     ...tabbed('autoscalers', 'Autoscalers', inGroup('autoscaling', 'horizontalpodautoscalers')),
     releases: ['Helm releases', Releases, listing('secrets')],
     compose: ['Compose projects', Projects, listing('deployments.apps')],
-    composereleases: ['Compose releases', ComposeReleases],
+    composereleases: presentOnly('Compose releases', ComposeReleases, listing('configmaps')),
     images: presentOnly('Images', Images),
   },
   Resources: {

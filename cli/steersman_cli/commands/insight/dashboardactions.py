@@ -22,7 +22,6 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.manifests import parsed_text
-from steersman.simulation import SimulatedTransport
 from steersman_cli.commands.admin.drain import drain_node, mark_unschedulable
 from steersman_cli.commands.insight.fix import RESTART_NEEDED, apply_fix
 from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
@@ -113,7 +112,7 @@ class Compose(_Action, frozen=True, tag="compose"):
 
     @asynccontextmanager
     async def locked(self, session: Session, client: AsyncClient) -> AsyncIterator[AsyncClient]:
-        if isinstance(client.transport, SimulatedTransport):  # nobody renews or releases a lock in a forecast
+        if client._is_simulated:  # noqa: SLF001 - nobody renews or releases a lock in a forecast
             yield client
             return
         said: list[str] = []
