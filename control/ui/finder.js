@@ -30,6 +30,7 @@ export function Finder({ view }) {
     addEventListener('keydown', listen)
     return () => removeEventListener('keydown', listen)
   }, [])
+  useEffect(() => void (open && loadNames(view)), [open, view])
 
   const all = open ? search(view, text) : []
   const suggestions = all.slice(0, MAX_SUGGESTIONS)
@@ -74,7 +75,7 @@ export function Finder({ view }) {
       autocomplete="off"
       spellcheck=${false}
       value=${text}
-      onFocus=${() => (setOpen(true), loadNames(view))}
+      onFocus=${() => setOpen(true)}
       onInput=${(event) => (setText(event.target.value), setChosen(-1), setOpen(true))}
       onKeyDown=${onKeyDown}
     />
