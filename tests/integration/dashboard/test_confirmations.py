@@ -177,7 +177,7 @@ def test_an_undo_is_shown_again_if_it_would_revert_more_than_it_showed(shop: Sho
     shop.steer(DEPLOY, "create deployment db --image=db --replicas=2", "scale deployment web db --replicas=3")
     shop.steer("scale deployment/db --replicas=2")
     go(page, f"{WEB}?tab=history")
-    button(page.locator(".history > li", has_text="spec.replicas"), "Undo").click()
+    button(page.locator(".history > li", has_text="spec.replicas").first, "Undo").click()
     dialog = page.get_by_role("dialog")
     dialog.locator("li", has_text="Deployment db").get_by_text("keep").wait_for()
     shop.steer("scale deployment/db --replicas=3")

@@ -149,7 +149,8 @@ def _effects(forecast: Forecast, written: set[str]) -> Iterator[tuple[str, ...]]
     for effect, things in (("refused", forecast.refused), ("pending", forecast.pending)):
         yield from {(effect, thing.namespace, thing.workload or thing.kind) for thing in things}
     for thing in forecast.endangered:
-        yield "at risk", thing.namespace, thing.kind
+        if thing.kind != "Service":  # whether it keeps a ready pod depends on the pods' statuses
+            yield "at risk", thing.namespace, thing.kind
 
 
 def _label(thing: Forecast.Thing) -> str:
