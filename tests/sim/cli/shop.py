@@ -105,7 +105,7 @@ class Shop:
         """`as_before` starts it as version 0.8.0 did. `restart` is for `compose restart`."""
         await self.tag(version)
         project = self.project(version, fault, **keys)
-        publish = not as_before and await _publication.is_confirmed(self.remover)
+        publish = not as_before and await _publication.is_confirmed(self.remover, await self.remover.services())
         built = dict.fromkeys(project.services, digest(version))
         conversion = convert(
             project, local=False, built=built, publish=publish, image_volumes={"web": [], "migrate": []}

@@ -53,7 +53,7 @@ async def test_each_container_is_replaced_once_with_dependents_first_and_after_t
     await releases.up(**project(version))
     assert "replaces each container once" in releases.said[0]
     order = [line.split()[0].removeprefix("service/") for line in releases.said if line.endswith(" started")]
-    assert order in (["migrate", "proxy", "web", "db"], ["proxy", "migrate", "web", "db"])
+    assert order == ["migrate", "proxy", "web", "db"]
     after = await uids(releases)
     assert before.isdisjoint(after)
     await releases.up(**project(version))
@@ -85,6 +85,14 @@ async def test_a_rollback_to_release_0_keeps_the_addresses(world, is_automatic):
     await releases.client.get("services", address_name("web"), "p")
     await releases.up(**project(2))
     assert await releases.running() == {"proxy": "2", "web": "2", "db": "2"}
+
+
+@simulated
+async def test_a_failed_migration_replaces_no_container(world):
+    releases = await started(world)
+    before = await uids(releases)
+    await releases.refused(**project(1) | {"migrate": migration("crash")})
+    assert await uids(releases) == before
 
 
 @simulated

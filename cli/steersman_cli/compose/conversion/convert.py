@@ -332,7 +332,9 @@ class _ServiceConverter:
         selector = _selector(project, name)
         main = container(object_name(name), service, image_of(project, name), notes)
         if ports:
-            main["ports"] = ports
+            named = {(port["containerPort"], port["protocol"]) for port in ports}
+            others = [port for port in main.get("ports", ()) if (port["containerPort"], port["protocol"]) not in named]
+            main["ports"] = [*ports, *others]
         spec: Document = {
             "containers": [main | ({"volumeMounts": storage.mounts} if storage.mounts else {})],
             "automountServiceAccountToken": False,

@@ -18,6 +18,7 @@ from steersman.document import Document
 from steersman_cli.compose.loading import _limits, _program
 
 TIMEOUT_S: Final = 60.0
+UNRESOLVED: Final = ("--no-env-resolution", "--no-consistency")  # options of `config` that suit inactive services
 # How Go's runtime dies at a memory limit. Its garbage collector does not check every allocation, and then crashes.
 _OUT_OF_MEMORY: Final = re.compile(
     r"(?:out of|cannot allocate) memory|pthread_create failed|failed to create new OS thread|(?<!signal )SIGSEGV: segmentation"
@@ -56,16 +57,9 @@ class DockerCompose:
         output = self._run(*flags, "config", "--format", "json", *options, warn=warn)
         return dict(_unescaped(json.loads(output)))
 
-    def service_keys(self, keys: Collection[str]) -> dict[str, Document]:
-        """Return some `x-` keys of the services of all profiles. Only the YAML output has such keys."""
-        output = self._run("--profile=*", "config", "--format", "yaml", "--no-env-resolution", "--no-consistency")
-        if not any(key in output for key in keys):
-            return {}
-        services = goyaml.load(output).get("services") or {}
-        return {
-            str(name): _unescaped({key: services[name][key] for key in keys if key in services[name]})
-            for name in services
-        }
+    def unresolved_yaml(self) -> str:
+        """Return the services of all profiles as YAML. Only that format has the `x-` keys."""
+        return self._run("--profile=*", "config", "--format", "yaml", *UNRESOLVED)
 
     def variables(self, names: Collection[str], default_files: Sequence[Path]) -> dict[str, str]:
         """Return those of some variables that the shell or the project's env files set.
@@ -124,6 +118,16 @@ class DockerCompose:
             # The warnings about Swarm say that Docker ignores a key. We apply most of these keys, and report the others.
             sys.stderr.writelines(line for line in errors.splitlines(keepends=True) if not _ABOUT_SWARM.match(line))
         return output
+
+
+def service_keys(text: str, keys: Collection[str]) -> dict[str, Document]:
+    """Return some `x-` keys of each service in the output of `unresolved_yaml`."""
+    if not any(key in text for key in keys):
+        return {}
+    services = goyaml.load(text).get("services") or {}
+    return {
+        str(name): _unescaped({key: services[name][key] for key in keys if key in services[name]}) for name in services
+    }
 
 
 def _failure(exit_code: int, errors: str) -> ComposeError:

@@ -23,6 +23,8 @@ RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
 PORTS_KEY: Final = "x-ports"
 CADDY_KEY: Final = "x-caddy"
 
+_UNRESOLVED_KEYS: Final = ("profiles", "env_file", "label_file")  # the resolved project loses what these say
+
 
 class ProjectError(Exception):
     """The Compose files cannot be read. The message says where and why."""
@@ -146,16 +148,19 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
     for env_file in compose.env_files or _default_env_files(files):
         _warn(_sources.check_env_file(env_file))
     try:
-        unresolved = compose.config(["*"], ["--no-env-resolution", "--no-consistency"]).get("services") or {}
+        text = compose.unresolved_yaml()
+        unresolved: dict[str, Any] = {}
+        if any(key in text for key in _UNRESOLVED_KEYS):  # each run of docker-compose takes long
+            unresolved = compose.config(["*"], _runner.UNRESOLVED).get("services") or {}
         document = compose.config(_enabled_profiles(profiles, named, unresolved), warn=True)
-        extensions = compose.service_keys((PORTS_KEY, CADDY_KEY))
+        extensions = _runner.service_keys(text, (PORTS_KEY, CADDY_KEY))
     except _runner.ComposeError as error:
         _sources.check_syntax((*files, *included))  # our syntax errors are more helpful than docker-compose's
         raise ProjectError(_with_unknown_key(str(error), (*reversed(files), *included))) from None
     active = document.get("services") or {}
-    _check_env_files(unresolved[name] for name in active)
+    _check_env_files(unresolved[name] for name in active if name in unresolved)
     for name, keys in extensions.items():
-        active.get(name, unresolved[name]).update(keys)
+        (active if name in active else unresolved)[name].update(keys)
     inactive = {name: service for name, service in unresolved.items() if name not in active}
     return Project(document["name"], document, files, inactive, included)
 

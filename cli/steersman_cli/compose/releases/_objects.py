@@ -28,6 +28,21 @@ Key = tuple[str, str]  # kind and name
 
 PART_KINDS: Final = ("Ingress", "Service", "NetworkPolicy")  # in the order in which they are deleted
 FILE_KINDS: Final = ("ConfigMap", "Secret")
+# What the cluster adds to a pod template. A default that is missing here only costs a request.
+_POD_DEFAULTS: Final = {
+    "defaultMode": 0o644,
+    "dnsPolicy": "ClusterFirst",
+    "failureThreshold": 3,
+    "periodSeconds": 10,
+    "resources": {},
+    "restartPolicy": "Always",
+    "schedulerName": "default-scheduler",
+    "securityContext": {},
+    "successThreshold": 1,
+    "terminationMessagePath": "/dev/termination-log",
+    "terminationMessagePolicy": "File",
+    "timeoutSeconds": 1,
+}
 
 
 class Objects:
@@ -67,8 +82,6 @@ class Objects:
         """Create or replace a Service, NetworkPolicy or Ingress, and say if a host becomes public."""
         key = key_of(manifest)
         live = self.live.get(key)
-        if live is not None and _is_applied(live, manifest):
-            return
         self.live[key] = await self.write(manifest, live)
         if live is None and manifest["kind"] == "Ingress":
             self._say(f"{_publication.url_of(manifest)} is now public: everyone who reaches the cluster can use it")
@@ -84,6 +97,8 @@ class Objects:
             old = old or await self._client.get(kind, name, self._namespace)
             return await self._client.update(_replaced(old, manifest, recorded))
 
+        if live is not None and _is_applied(live, manifest, annotations or {}):
+            return live
         with ignoring("AlreadyExists", "Conflict"):
             if live is not None:
                 return await replace(live)
@@ -107,7 +122,7 @@ class Objects:
     async def add_claim(self, manifest: Document) -> None:
         """Create a claim, or merge a change into it. The cluster owns much of a claim's spec."""
         live = self.live.get(key_of(manifest))
-        if live is None or not _is_applied(live, manifest):
+        if live is None or not _is_applied(live, manifest, {}):
             await self._client.apply([manifest], namespace=self._namespace, check=True)
 
     async def delete(self, document: Document) -> None:
@@ -139,9 +154,23 @@ def _replaced(live: Document | None, manifest: Document, annotations: Mapping[st
     return manifest | {"metadata": metadata, "spec": spec}
 
 
-def _is_applied(live: Document, manifest: Document) -> bool:
+def _is_applied(live: Document, manifest: Document, annotations: Mapping[str, str]) -> bool:
+    """Whether a write is certain to change nothing. In doubt, the cluster decides."""
     previous = _ownership.applied(live)
-    return _contains(manifest, previous) and _contains(previous, manifest) and _contains(live, manifest)
+    if not (_contains(manifest, previous) and _contains(previous, manifest) and _contains(live, manifest)):
+        return False
+    has_annotations = _contains(live["metadata"].get("annotations"), dict(annotations))
+    return has_annotations and _adds_only_defaults(live["spec"].get("template"), manifest["spec"].get("template"))
+
+
+def _adds_only_defaults(live: object, manifest: object) -> bool:
+    """Whether nobody has added anything to a part of a manifest. `live` contains that part."""
+    if isinstance(live, dict) and isinstance(manifest, dict):
+        added = (key for key in live.keys() - manifest.keys() if live[key] != _POD_DEFAULTS.get(key))
+        return not any(added) and all(_adds_only_defaults(live.get(key), value) for key, value in manifest.items())
+    if isinstance(live, list) and isinstance(manifest, list):
+        return all(map(_adds_only_defaults, live, manifest))
+    return True
 
 
 def _contains(live: object, manifest: object) -> bool:

@@ -48,11 +48,11 @@ def service(old: Document | None, new: Document, running: Sequence[Document], wo
     """
     widened = copy.deepcopy(new)
     old = old or new
-    for key in _NAME_LISTS:
-        lists = [each["metadata"].get("annotations", {}).get(key) for each in (old, new)]
+    for annotation in _NAME_LISTS:
+        lists = [each["metadata"].get("annotations", {}).get(annotation) for each in (old, new)]
         if any(lists):
             names = _union(*(names.split(",") for names in lists if names))
-            widened["metadata"].setdefault("annotations", {})[key] = ",".join(names)
+            widened["metadata"].setdefault("annotations", {})[annotation] = ",".join(names)
     old_ports, new_ports = ports_of(old), ports_of(new)
     ports = dict(old_ports) if is_balancer(new) else old_ports | new_ports
     before = [_named_ports(template) for template in running]

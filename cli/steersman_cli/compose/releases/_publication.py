@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from steersman.client import AsyncClient
@@ -11,7 +11,7 @@ from steersman.document import Document
 from steersman_cli.compose.conversion import _hosts
 from steersman_cli.compose.releases import _ownership
 from steersman_cli.compose.releases._removal import INGRESSES, VOLUMES, Remover
-from steersman_cli.compose.releases._states import POLL_S
+from steersman_cli.compose.releases._states import POLL_S, Service
 from steersman_common.network.ingressevents import CERTIFICATE_FAILED, HOST_CONFLICT, NO_CA
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
@@ -25,9 +25,9 @@ class NotServedError(Exception):
     """A host is refused, or has no certificate. The message says why."""
 
 
-async def is_confirmed(remover: Remover) -> bool:
+async def is_confirmed(remover: Remover, services: Mapping[str, Service]) -> bool:
     """Whether a project is new, or its user knows that `x-ports` publishes it. Earlier versions ignored that key."""
-    workloads = [service.workload for service in (await remover.services()).values()]
+    workloads = [service.workload for service in services.values()]
     parts = [*workloads, *await remover.labelled(VOLUMES)]
     if not parts or any(CONFIRMED in part["metadata"].get("annotations", {}) for part in parts):
         return True
@@ -41,14 +41,6 @@ async def urls(remover: Remover) -> list[tuple[str, str]]:
 
 def url_of(ingress: Document) -> str:
     return f"https://{_hosts.host_of(ingress)}"
-
-
-async def apply(client: AsyncClient, documents: Iterable[Document], namespace: str, say: Callable[[str], None]) -> None:
-    """Apply a project's objects, and say which hosts become public. Raises ApiError."""
-    for document in documents:
-        results = await client.apply([document], namespace=namespace, check=True)
-        if document["kind"] == "Ingress" and results[0].outcome == "CREATED":
-            say(f"{url_of(document)} is now public: everyone who reaches the cluster can use it")
 
 
 async def check(

@@ -84,8 +84,10 @@ class Remover:
     async def services(self) -> dict[str, Service]:
         return await _states.services(self._client, self._namespace, self._project)
 
-    async def claims(self) -> Claims:
-        mounted = claims_of(service.workload for service in (await self.services()).values())
+    async def claims(self, services: dict[str, Service] | None = None) -> Claims:
+        """Return the namespace's claims. Pass the project's `services` if you have them."""
+        services = await self.services() if services is None else services
+        mounted = claims_of(service.workload for service in services.values())
         return Claims(self._project, (await self._client.list(VOLUMES, self._namespace)).items, mounted)
 
     async def delete(self, kind: str, name: str, *, wait: bool = False, grace: int | None = None) -> None:

@@ -148,6 +148,9 @@ def dependents_first(contents: Contents, names: Sequence[str], running: Collecti
     plans = contents.services
     sharing = {each for name in names for owner in plans[name].owners for each in (name, owner)}
     order: dict[str, dict[str, Document]] = {name: {} for name in names}
+    migrations = [name for name in names if plans[name].is_migration and name not in running]
+    for name in (set(running) - sharing).intersection(names):  # a failed migration then leaves every container alone
+        order[name] |= {migration: {"condition": COMPLETED} for migration in migrations}
     for name in names:
         for other, dependency in plans[name].dependencies.items():
             if other in running and other in order and other not in sharing:

@@ -272,7 +272,7 @@ class Up:
             await _namespace.ensure(target.client, target.namespace, target.project)
         # Give up the claims that are now external, so that no `down` deletes them, whichever file it reads.
         if any((volume or {}).get("external") for volume in (self._project.document.get("volumes") or {}).values()):
-            known = await target.remover.claims()
+            known = await target.remover.claims(self._existing)
             for name in _removal.external_claims(known, self._project) & known.existing.keys():
                 if _claims.project_of(known.existing[name]) == target.project:
                     patch = {"metadata": {"labels": {_claims.PROJECT: None}}}

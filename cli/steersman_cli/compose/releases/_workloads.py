@@ -90,8 +90,10 @@ class Workloads:
         )
         restarted_at = marks.get(RESTARTED_AT)
         has_exits = False
+        live = old.workload
         if stopped or (force and not _has_overlap(manifest)):
             await self._remover.halt(old, restarting=not stopped)
+            live = await self._client.get(old.kind, old.name, self._namespace)
         elif is_unchanged and (force or RECORDED not in old.workload["metadata"].get("annotations", {})):
             restarted_at = rfc3339_micro(SystemClock().now())
         elif is_unchanged:
@@ -101,7 +103,7 @@ class Workloads:
         replicas = old.workload["spec"].get("replicas")
         if replicas and replicas != manifest["spec"]["replicas"] and await self._is_autoscaled(old):
             manifest["spec"]["replicas"] = replicas
-        stored = await self._objects.write(_stopped(manifest) if stopped else manifest, old.workload, annotations)
+        stored = await self._objects.write(_stopped(manifest) if stopped else manifest, live, annotations)
         if old.exited and not has_exits:
             await self._remover.forget_exits(old)
         if stopped:

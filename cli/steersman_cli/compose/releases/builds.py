@@ -11,9 +11,6 @@ from steersman_cli.compose.conversion.convert import image_of
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _images
 from steersman_cli.images import targets
-from steersman_cli.images.building import builders
-from steersman_cli.images.building.publishing import Publisher
-from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images.reference import parse
 from steersman_storage.images.cluster_registry import ClusterRegistry
 
@@ -35,8 +32,12 @@ def build_images(
 ) -> list[str]:
     """Build the images of these services, and return their names. The namespace must exist. Raises BuildError."""
     cluster = _images.in_namespace(cluster)
+    # Most runs of `up` build nothing, and these take long to import.
+    from steersman_cli.images.building import builders, publishing  # noqa: PLC0415
+    from steersman_cli.images.dockerfile.request import Request  # noqa: PLC0415
+
     with builders.opened(cluster, say) as builder, ClusterRegistry.of(cluster) as registry:
-        publisher = Publisher(builder, registry, say)
+        publisher = publishing.Publisher(builder, registry, say)
         for name in services:
             say(f"service/{name}: building {image_of(project, name)}")
             section = project.services[name]["build"]

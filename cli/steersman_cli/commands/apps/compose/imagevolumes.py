@@ -43,7 +43,8 @@ def converted(
     Its node gives that container new volumes, so its image is not inspected. `restarted` services keep their
     template, so a change of their files causes a warning. The result is pinned.
     """
-    existing = invocation.run(lambda client: invocation.remover(client).services())
+    state = invocation.run(invocation.read_state)
+    existing = state.services
     volumes = {}
     for name, service in existing.items():
         if (recorded := _imagevolumes.recorded(service.workload)) is not None:
@@ -56,7 +57,7 @@ def converted(
     salt = _pinning.salt_of(secrets, SystemEntropy())
 
     def pinned(image_volumes: Mapping[str, Sequence[str]]) -> Conversion:
-        plain = invocation.converted(project, (), image_volumes=image_volumes, digests=digests)
+        plain = invocation.converted(project, (), image_volumes=image_volumes, digests=digests, state=state)
         return _pinning.pinned(plain, salt, stand_ins=stand_ins)
 
     before = pinned(volumes)

@@ -19,10 +19,12 @@ from steersman.kubeconfig import server_of
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.compose.conversion._claims import Claims
 from steersman_cli.compose.conversion.convert import Conversion, convert
 from steersman_cli.compose.loading.project import Project, ProjectError
 from steersman_cli.compose.releases import _cluster, _publication
 from steersman_cli.compose.releases._removal import Remover
+from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.lock import Lock, held
 from steersman_cli.compose.releases.running import Author, ProjectRunner
@@ -35,6 +37,16 @@ from steersman_common.volumes.local import SELECTED_NODE, node_of
 def say(text: str) -> None:
     """Print progress."""
     print_line(text, err=True)
+
+
+@dataclass(frozen=True, slots=True)
+class ProjectState:
+    """What a conversion depends on in the cluster. `claim_nodes` has the node with each claim's data, or ""."""
+
+    services: dict[str, Service]
+    claims: Claims
+    claim_nodes: dict[str, str]
+    may_publish: bool
 
 
 @dataclass
@@ -108,10 +120,6 @@ class Invocation(Selection):
                 yield lock
 
     @cached_property
-    def _may_publish(self) -> bool:
-        return self.publish or self.run(lambda client: _publication.is_confirmed(self.remover(client)))
-
-    @cached_property
     def _allowed_sysctls(self) -> set[str]:
         names = {name for service in self.project.services.values() for name in service.get("sysctls") or ()}
         if unsafe := names - sysctls.SAFE:
@@ -126,29 +134,37 @@ class Invocation(Selection):
         watching: bool = False,
         image_volumes: Mapping[str, Sequence[str]] | None = None,
         digests: Mapping[str, str] | None = None,
+        state: ProjectState | None = None,
     ) -> Conversion:
         """Convert a project for the cluster's current state, and report where `services` will differ from Docker.
 
         Raises click.ClickException if that is unsafe. The keys below `develop` count only while `watching`.
         """
+        state = state or self.run(self.read_state)
         conversion = converted(
             project,
             local=self.is_local,
             namespace=self.namespace,
             built=dict(digests or {}),
-            claims=self.run(self._claims),
-            known=self.run(lambda client: self.remover(client).claims()),
+            claims=state.claim_nodes,
+            known=state.claims,
             allowed_sysctls=self._allowed_sysctls,
             image_volumes=image_volumes,
-            publish=self._may_publish,
+            publish=state.may_publish,
         )
         found = findings.concerning(project, conversion.findings, services)
         found = [finding for finding in found if watching or finding.path[2:3] != ("develop",)]
         findings.enforce(project, found, allowed=self.allow_unsupported)
         return conversion
 
-    async def _claims(self, client: AsyncClient) -> dict[str, str]:
-        """The namespace's claims, each with the node that has its data, or ""."""
+    async def read_state(self, client: AsyncClient) -> ProjectState:
+        remover = self.remover(client)
+        services = await remover.services()
+        claims = await remover.claims(services)
+        may_publish = self.publish or await _publication.is_confirmed(remover, services)
+        return ProjectState(services, claims, await self._claim_nodes(client), may_publish)
+
+    async def _claim_nodes(self, client: AsyncClient) -> dict[str, str]:
         nodes = {}
         for claim in (await client.list(PersistentVolumeClaim, self.namespace)).items:
             nodes[claim.name] = claim.metadata.annotations.get(SELECTED_NODE, "")

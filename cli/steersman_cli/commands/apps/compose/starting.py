@@ -11,6 +11,7 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman_cli.commands.apps.compose import imagevolumes, watch
 from steersman_cli.commands.apps.compose.images import build_services, pull_services
 from steersman_cli.commands.apps.compose.inspection import published_ports
@@ -214,15 +215,19 @@ async def _warnings(invocation: Invocation, client: AsyncClient, earlier: set[st
     awaited = subjects.keys() - earlier
     for service in await invocation.remover(client).objects("services"):
         subjects[service["metadata"]["uid"]] = service["spec"]["selector"].get(SERVICE, "")
+
+    async def events(reason: str) -> Sequence[Document]:
+        return (await client.list("events", invocation.namespace, fields=f"reason={reason}")).items
+
     for _ in range(EVENT_POLLS):  # events arrive later than a pod's status, and Started is the last of them
-        events = (await client.list("events", invocation.namespace)).items
-        if awaited <= {event["involvedObject"].get("uid") for event in events if event.get("reason") == "Started"}:
+        if not awaited or awaited <= {event["involvedObject"].get("uid") for event in await events("Started")}:
             break
         await asyncio.sleep(POLL_S)
     messages = (
         f"service {subjects[uid]}: {event['message']}"
-        for event in events
-        if event.get("reason") in _REPORTED_EVENTS and (uid := event["involvedObject"].get("uid")) in subjects
+        for reported in await asyncio.gather(*map(events, _REPORTED_EVENTS))
+        for event in reported
+        if (uid := event["involvedObject"].get("uid")) in subjects
     )
     return list(dict.fromkeys(messages))
 
