@@ -58,6 +58,16 @@ async def test_a_refused_release_leaves_networks_ports_hosts_and_orphans(world, 
     assert await releases.running() == {"redis": "1", "web": "1"}
 
 
+@simulated
+async def test_a_failed_release_publishes_no_new_service(world):
+    releases = Releases(world)
+    await releases.up(web=plain(1))
+    await releases.refused(web=plain(1), admin=plain("crash", **HOST, **published(80)))
+    assert (
+        not {("Ingress", "x-ports.shop.example.com"), ("Service", "admin-published")} & (await routing(releases)).keys()
+    )
+
+
 @pytest.mark.parametrize("version", ["2", "unhealthy"])
 @pytest.mark.parametrize("name", ["web-x-ports", "web-published"])
 @simulated

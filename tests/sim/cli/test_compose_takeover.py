@@ -3,6 +3,7 @@
 import asyncio
 import json
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -10,7 +11,7 @@ from steersman import streams
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.conversion.networking import address_name
 from steersman_cli.compose.loading.project import load
-from steersman_cli.compose.releases import _namespace
+from steersman_cli.compose.releases import _namespace, _takeover
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from tests.sim.cli.releases import AFTER_MIGRATION, Releases, migration, plain, service
@@ -93,6 +94,17 @@ async def test_a_failed_migration_replaces_no_container(world):
     before = await uids(releases)
     await releases.refused(**project(1) | {"migrate": migration("crash")})
     assert await uids(releases) == before
+
+
+@simulated
+async def test_a_repeated_up_hides_the_passwords_that_a_killed_takeover_has_left(world, monkeypatch):
+    releases = await started(world)
+    with monkeypatch.context() as patch:
+        patch.setattr(_takeover, "delete_remains", AsyncMock())
+        await releases.up(**project(1))
+    assert PASSWORD in json.dumps((await releases.client.list("replicasets", "p")).items)
+    await releases.up(**project(1))
+    assert PASSWORD not in json.dumps((await releases.client.list("replicasets", "p")).items)
 
 
 @simulated

@@ -44,6 +44,7 @@ class Scope:
         leaving: they are removed.
         order: replaces the release's dependencies for the first start. Exited containers then get a second one.
         annotations: for the workloads. They are no part of the release.
+        is_first: the project has no earlier release, so each service is published as it starts, as with Docker.
     """
 
     started: Sequence[str] = ()
@@ -56,6 +57,7 @@ class Scope:
     leaving: Collection[str] = ()
     order: Dependencies | None = None
     annotations: Mapping[str, str] = field(default_factory=dict)
+    is_first: bool = False
     ignores_failed_dependencies: bool = False
     quiet: bool = False
 
@@ -130,7 +132,8 @@ class Application:
         if self._scope.leaving:
             async with self._waiter.deadline(timeout_s):
                 await self._remover.remove(self._scope.leaving, None)
-        for name in await self._waiter.lingering(self.existing, self._scope.awaited, timeout_s):
+        awaited = self._scope.awaited if self._scope.order is None else self._scope.started
+        for name in await self._waiter.lingering(self.existing, awaited, timeout_s):
             self._say(f"Warning: an old container of service {name} has not stopped yet: see `steer compose ps --all`")
         await self._routing.delete_rest(self._contents, self._scope.routed, self.existing)
 
@@ -204,7 +207,7 @@ class Application:
         else:
             await self._make_room(name)
             if name not in scope.kept:
-                await self._routing.add(plan, old)
+                await self._routing.add(plan, old, publishes=scope.is_first)
             outcome = await self._workloads.replace(
                 plan,
                 old,

@@ -13,23 +13,21 @@ import msgspec
 from steersman.config import ClusterConfig
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.releases import _images, _pinning, _states
 from steersman_cli.compose.releases._applying import Application, Target
-from steersman_cli.compose.releases._contents import RECORDED, Contents
+from steersman_cli.compose.releases._contents import Contents
 from steersman_cli.compose.releases._objects import FILE_KINDS
 from steersman_cli.compose.releases._records import History, Record
+from steersman_cli.compose.releases._removal import REVISIONS
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.backups.savedobjects import mappings
 from steersman_common.images.reference import short_digest
 from steersman_common.notfound import ignoring
-from steersman_common.pods.compose import CONFIG_HASH
 from steersman_common.pods.composereleases import Image, State
 
 ERROR_LENGTH: Final = 2000  # of the message in a record
-_REVISIONS: Final = ("replicasets", "controllerrevisions")
-_POD_OWNERS: Final = (*_states.WORKLOADS, "statefulsets", "cronjobs", *_REVISIONS, "pods")
+_POD_OWNERS: Final = (*_states.WORKLOADS, "statefulsets", "cronjobs", *REVISIONS, "pods")
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,25 +110,24 @@ class Releaser:
     async def tidy(self, withdrawn: Collection[Record] = (), needed: Collection[_pinning.FileKey] = ()) -> None:
         """Delete what no release needs any more. If that fails, the next release tries again."""
         try:
-            await self._forget_revisions(await self.target.remover.services(), withdrawn)
+            if withdrawn:
+                await self._forget_revisions(withdrawn)
             await self._prune(needed)
         except (StartError, ApiError) as error:
             self.target.say(f"Warning: cannot delete the remains of old releases: {problem_of(error)}")
 
-    async def _forget_revisions(self, existing: Mapping[str, Service], withdrawn: Collection[Record]) -> None:
-        """Delete the revisions that `rollout undo` must not start, or that have the environment's values in them."""
+    async def _forget_revisions(self, withdrawn: Collection[Record]) -> None:
+        """Delete the revisions of failed releases, so that no `rollout undo` starts one."""
+        existing = await self.target.remover.services()
         hashes = {_states.config_hash(plan.workload) for each in withdrawn for plan in each.contents.services.values()}
         for record in self.history.succeeded:
             hashes -= {_states.config_hash(plan.workload) for plan in record.contents.services.values()}
-        target = self.target
-        for kind in _REVISIONS:
-            with ignoring("Forbidden"):
-                for revision in (
-                    await target.client.list(kind, target.namespace, labels=f"{PROJECT}={target.project}")
-                ).items:
-                    service = existing.get(revision["metadata"]["labels"].get(SERVICE, ""))
-                    if service is not None and _is_obsolete(revision, service, hashes):
-                        await target.remover.delete(kind, revision["metadata"]["name"])
+        hashes -= {_states.config_hash(service.workload) for service in existing.values()}
+
+        def is_withdrawn(revision: Document) -> bool:
+            return _states.config_hash(revision.get("data", revision)) in hashes
+
+        await self.target.remover.delete_revisions(existing.values(), is_withdrawn)
 
     async def _prune(self, needed: Collection[_pinning.FileKey]) -> None:
         """Delete old records, and the images' tags and the files that nothing names any more."""
@@ -182,15 +179,3 @@ def running_digest(service: Service) -> str | None:
 def problem_of(error: StartError | ApiError) -> str:
     """Return an error's message, without the advice that holds only while the failed container exists."""
     return error.message if isinstance(error, ApiError) else str(error).removesuffix(f": {error.advice}")
-
-
-def _is_obsolete(revision: Document, service: Service, withdrawn_hashes: Collection[str | None]) -> bool:
-    metadata, workload = revision["metadata"], service.workload["metadata"]
-    is_own = any(owner["uid"] == workload["uid"] for owner in metadata.get("ownerReferences", ()))
-    if not is_own or revision.get("spec", {}).get("replicas") or RECORDED not in workload.get("annotations", {}):
-        return False
-    template = revision.get("data", revision)["spec"]["template"]
-    config_hash = template["metadata"].get("annotations", {}).get(CONFIG_HASH)
-    if config_hash == _states.config_hash(service.workload) and RECORDED in metadata.get("annotations", {}):
-        return False
-    return config_hash in withdrawn_hashes or RECORDED not in metadata.get("annotations", {})

@@ -45,6 +45,7 @@ VOLUMES: Final = "persistentvolumeclaims"
 INGRESSES: Final = "ingresses"
 FILES: Final = ("configmaps", "secrets")
 PARTS: Final = (INGRESSES, "services", "networkpolicies")  # what a service has besides its workload
+REVISIONS: Final = ("replicasets", "controllerrevisions")
 REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: the replicas to restore
 
 
@@ -160,6 +161,17 @@ class Remover:
                     await self._client.patch(
                         "replicasets", replica_set["metadata"]["name"], exits.patch({}), self._namespace
                     )
+
+    async def delete_revisions(self, services: Iterable[Service], is_obsolete: Callable[[Document], bool]) -> None:
+        """Delete some of the earlier pod templates of services. One that should still have pods stays."""
+        owners = {service.workload["metadata"]["uid"] for service in services}
+        for kind in REVISIONS:
+            with ignoring("Forbidden"):
+                for revision in await self.labelled(kind):
+                    metadata = revision["metadata"]
+                    is_owned = any(owner["uid"] in owners for owner in metadata.get("ownerReferences", ()))
+                    if is_owned and not revision.get("spec", {}).get("replicas") and is_obsolete(revision):
+                        await self.delete(kind, metadata["name"])
 
     async def stop(
         self, names: Collection[str], project: Project | None, grace: int | None = None, *, restarting: bool = False

@@ -57,8 +57,8 @@ class Routing:
             if _is_name(part) and self._objects.applied(part) is None:
                 await self._objects.put(part)
 
-    async def add(self, plan: Plan, old: Service | None) -> None:
-        """Prepare a service's parts for its new containers. Only a new service gets published ports and hosts now."""
+    async def add(self, plan: Plan, old: Service | None, *, publishes: bool) -> None:
+        """Prepare a service's parts for its new containers. New published ports and hosts wait, unless it `publishes`."""
         pods = [container.pod for container in old.containers] if old else []
         new_hash = config_hash(plan.workload)
         running = [pod.to_dict() for pod in pods if pod.metadata.annotations.get(CONFIG_HASH) != new_hash]
@@ -66,7 +66,7 @@ class Routing:
             applied = self._objects.applied(part)
             if part["kind"] == "NetworkPolicy":
                 await self._objects.put(_overlap.policy(applied, part))
-            elif applied is None and _is_public(part) and (old is not None or self._rivals(part)):
+            elif applied is None and _is_public(part) and (not publishes or self._rivals(part)):
                 continue
             elif part["kind"] == "Ingress":
                 await self._objects.put(_overlap.ingress(applied or part, part))

@@ -127,8 +127,12 @@ def _is_pinned(conversion: Conversion, project: Project, service: Service) -> bo
     return name in _pinning.built_images(project) or any(name == other and digest for other, digest in converted)
 
 
-async def delete_finished(target: Target, existing: Mapping[str, Service]) -> None:
-    """Delete the exited Jobs and one-off containers of an earlier version, which show the environment's values."""
+async def delete_remains(target: Target, existing: Mapping[str, Service]) -> None:
+    """Delete the revisions, exited Jobs and one-off containers of an earlier version. They show the variables' values."""
+    recorded = [service for service in existing.values() if not is_unrecorded(service)]
+    await target.remover.delete_revisions(
+        recorded, lambda each: RECORDED not in each["metadata"].get("annotations", {})
+    )
     for service in existing.values():
         if service.kind == "jobs" and is_unrecorded(service) and all(each.pod.finished for each in service.containers):
             await target.remover.delete(service.kind, service.name)

@@ -188,10 +188,10 @@ class Up:
         if record is not None:
             await self._releaser.point_tags({name: record.summary.images[name] for name in self._released})
         await self._releaser.finish(application, timeout_s)
-        if taken_over:
-            await _takeover.delete_finished(target, application.existing)
         if record is not None:
             await self._releaser.tidy(needed=set(map(key_of, self._conversion.shared)))
+        if not self._keeps:  # at every `up`, because the one that took the project over may have been killed
+            await _takeover.delete_remains(target, application.existing)
 
     def _scope(self) -> Scope:
         annotations = {_states.FILES: ",".join(str(file.absolute()) for file in self._project.files)}
@@ -214,6 +214,7 @@ class Up:
             scope,
             on_trial=[name for name in watched if not plans[name].is_job],
             awaited=list(dict.fromkeys((*scope.awaited, *watched))),
+            is_first=not before.services,
         )
         if not taken_over:
             return scope
