@@ -196,8 +196,12 @@ def _unusable_request(view: View, autoscaler: HorizontalPodAutoscaler) -> Explan
             try:
                 request_of(metrics_info(pod, source.name), source.name, source.container)
             except MissingRequestError as error:
+                scaled = label(target.kind, target.name)
                 owner = pods.workload_of(view, pod)
-                return _missing_request(label(target.kind, target.name), owner, error.container, source.name)
+                is_named_after_target = owner.rpartition("-")[0] == label("ReplicaSet", target.name)
+                if is_named_after_target and not view.may_list("ReplicaSet", pod.namespace):
+                    owner = scaled  # only its name says whose a hidden ReplicaSet is
+                return _missing_request(scaled, owner, error.container, source.name)
             except UnusableMetricError as error:
                 fix = _change(autoscaler, "correct the metric's container")
                 return wrong(STUCK, quoted("metric-invalid", str(error)), fix)

@@ -97,6 +97,13 @@ def test_a_missing_request_is_a_problem_of_the_autoscaler_and_a_note_on_its_targ
     ]
 
 
+def test_a_hidden_replica_set_of_the_target_is_not_taken_for_another_workload():
+    world = autoscaled(NO_REQUEST, container={})
+    world.forbidden.add("replicasets")
+    answer = ask(world)
+    assert (answer.code, answer.command) == ("missing-request", "steer edit deployment/web -n default")
+
+
 def test_a_request_that_another_workload_lacks_is_set_there():
     world = autoscaled(NO_REQUEST)
     owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "mailer", "uid": "mailer"}
