@@ -2,7 +2,7 @@
 
 References to the original namespace are redirected to the copy. The copy also gives up everything that both would
 share: hosts, addresses, storage outside claims, and the cluster-wide objects of Helm releases. The same rules apply to
-the manifests that Helm and `kubectl apply` have stored, which may have null in place of any field.
+the manifests that Helm, Compose and `kubectl apply` have stored, which may have null in place of any field.
 
 `closedcopies` cuts the copy off from the network. So its pods also lose the ways around a NetworkPolicy: the node's
 namespaces, its sockets, and privileged mode.
@@ -32,7 +32,7 @@ from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.volumes import local
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 from steersman_storage.backup.contents.selection import of_kind
-from steersman_storage.backup.restoring import closedcopies, helm
+from steersman_storage.backup.restoring import closedcopies, composerecords, helm
 
 NAMES_A_NAMESPACE: Final = re.compile(rf"(?i).*namespace(s|override)?|-n|matchNames|{NAMESPACE_NAME_LABEL}")
 # Fields that name objects, files or images, which keep their names in the copy.
@@ -85,6 +85,8 @@ class NamespaceCopy:
             record = saved | {"metadata": saved["metadata"] | {"namespace": self._target}, "data": dict(saved["data"])}
             helm.relocate(record, self._release_object, self._redirect)
             return record
+        if composerecords.is_record(saved):
+            return composerecords.relocated(saved, self._target, lambda document: self._separate(document)[0])
         document, changes = self._separate(saved)
         kind, annotations = objects.core_kind(document), document["metadata"].get("annotations", {})
         if LAST_APPLIED in annotations:

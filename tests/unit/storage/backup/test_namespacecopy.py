@@ -9,8 +9,12 @@ from typing import Any
 import pytest
 
 from steersman.goyaml import load
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
+from steersman_cli.compose.releases import _contents
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network.podsources import ALLOWED_SOURCES
+from steersman_common.pods.composereleases import OBJECTS_KEY, RELEASE
 from steersman_common.volumes.local import PROVISIONED_BY
 from steersman_storage.backup.repository.restic import BackupError
 from steersman_storage.backup.restoring.namespacecopy import NamespaceCopy
@@ -127,3 +131,19 @@ def test_a_copy_has_neither_the_reserved_hosts_nor_the_applied_manifest_of_the_o
 def test_an_unreadable_release_record_is_not_copied() -> None:
     with pytest.raises(BackupError, match="cannot be read"):
         copied(saved("Secret", "r", metadata={"labels": {"owner": "helm", "name": "app"}}, data={"release": "AAAA"}))
+
+
+def test_a_rollback_in_a_copy_gets_neither_the_hosts_nor_the_files_of_the_original() -> None:
+    web = {"image": "web", "x-ports": ["shop.example.com:80"], "privileged": True, "restart": "always"}
+    web["volumes"] = [{"type": "bind", "source": "/tmp", "target": "/state"}]
+    project = Project("shop", {"name": "shop", "services": {"web": web}}, ())
+    contents = _contents.of_conversion(convert(project, local=True, publish=True), project, ["web"])
+    encoded = base64.b64encode(_contents.encode(contents)).decode()
+    record = saved("ConfigMap", "r", metadata={"labels": {RELEASE: "1"}}, binaryData={OBJECTS_KEY: encoded})
+
+    plan = _contents.decode(base64.b64decode(copied(record)["binaryData"][OBJECTS_KEY]), "shop", "copy").services["web"]
+    (ingress,) = [part for part in plan.parts if part["kind"] == "Ingress"]
+    assert ingress["spec"]["rules"][0]["host"] == "shop.example.com.copy.invalid"
+    assert "hostPath" in contents.services["web"].template["spec"]["volumes"][0]
+    assert "hostPath" not in plan.template["spec"]["volumes"][0]
+    assert not plan.template["spec"]["containers"][0]["securityContext"]["privileged"]
