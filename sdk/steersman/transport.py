@@ -138,6 +138,8 @@ class GrpcTransport:
         login: the token, impersonation and server name of a kubeconfig.
     """
 
+    _lost_replies = 0  # how many calls were repeated although they may have been performed
+
     def __init__(
         self,
         members: Sequence[str],
@@ -332,6 +334,7 @@ class GrpcTransport:
                     server_errors[member] = problem
                 else:
                     server_errors.pop(member, None)
+                    self._lost_replies += not _never_sent(error)
                 best_error = problem if from_server else next(iter(server_errors.values()), problem)
                 pause = backoff * (0.5 + self._entropy.jitter() / 2)
                 backoff = min(backoff * 2, MAX_BACKOFF_S)

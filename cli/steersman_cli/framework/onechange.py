@@ -1,7 +1,8 @@
 """Groups all writes of one command into one change, for `history`, `trace` and `undo`.
 
 The first write identifies the change, and each later write names it as its cause. Writes are therefore sent one at a
-time until one of them has changed something. The same transport warns about changes to objects that come from Git.
+time until one of them has changed something. Members keep no state for this, so a change survives a failover. The same
+transport warns about changes to objects that come from Git.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Any, Final
 
 from google.protobuf.message import Message
 
+from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S, GrpcTransport
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.framework.output import print_warnings
@@ -67,7 +69,7 @@ class CommandTransport(GrpcTransport):
             return await send()
         from steersman_cli.framework.gitwarnings import git_warnings  # noqa: PLC0415 - reading commands do without it
 
-        answer = await self._write(writes, send)
+        answer = await self._write(request, writes, send)
         read = partial(super().unary, service, "Get", timeout=timeout)
         self.warn(await git_warnings(request, answer, read))
         return answer
@@ -76,15 +78,39 @@ class CommandTransport(GrpcTransport):
     def _first_write(self) -> asyncio.Lock:
         return asyncio.Lock()
 
-    async def _write(self, writes: Sequence[pb.WriteOptions], send: Callable[[], Awaitable[Any]]) -> Any:
+    async def _write(
+        self, request: Message, writes: Sequence[pb.WriteOptions], send: Callable[[], Awaitable[Any]]
+    ) -> Any:
         async with self._first_write:
             if not self.first_revision:
-                answer = await send()
-                self.change.revision = first_written_revision(answer)
-                return answer
+                return await self._open_change(request, send)
         for options in writes:
             options.cause.revision = options.cause.revision or self.first_revision
         return await send()
+
+    async def _open_change(self, request: Message, send: Callable[[], Awaitable[Any]]) -> Any:
+        """Send a write that may be the first to change something, also if its reply is lost."""
+        lost_before = self._lost_replies
+        clock = asyncio.get_running_loop()
+        began = clock.time()
+
+        async def revision_of(answer: Any) -> int:
+            if self._lost_replies == lost_before:
+                return first_written_revision(answer)
+            from steersman_cli.framework.lostwrites import lost_revision  # noqa: PLC0415 - it is rarely needed
+
+            call = partial(GrpcTransport.unary, self, "Objects")
+            found = await lost_revision(call, request, answer, lambda: clock.time() - began)
+            return found or first_written_revision(answer)
+
+        try:
+            answer = await send()
+        except ApiError as error:
+            if error.reason == "NotFound":  # the reply to a repeated deletion
+                self.change.revision = await revision_of(None)
+            raise
+        self.change.revision = await revision_of(answer)
+        return answer
 
 
 def _options(request: Any) -> Iterator[pb.WriteOptions]:

@@ -10,11 +10,15 @@ import shlex
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
+import grpc
 import pytest
+from grpc.aio import Metadata
 
 from steersman.document import Document
 from steersman.testing import Cluster, local_cluster
+from steersman.transport import GrpcTransport
 from steersman_cli import main
 from steersman_common.wellknown import DEPLOYMENT_REVISION
 from tests.support.patience import wait_until
@@ -128,6 +132,7 @@ def steer(
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("STEERSMAN_CONFIG", str(tmp_path / "config"))
+    monkeypatch.setenv("KUBE_EDITOR", "sed -i -E 's/(web|api):1/other:2/g'")
     Path("one.json").write_text(application(1, "web", "api"))
     Path("two.json").write_text(application(2, "web", "api"))
     Path("more.json").write_text(application(2, "web", "api", "new"))
@@ -164,6 +169,9 @@ UNSCHEDULABLE = """--overrides '{"spec": {"nodeSelector": {"no": "node"}}}'"""
         ([], "apply -f more.json"),
         (["scale deployment web --replicas 5"], "apply -f two.json"),
         ([], "apply --server-side --force-conflicts -f more.json"),
+        ([], "apply set-last-applied -f two.json"),
+        ([], "apply edit-last-applied deployment web api"),
+        ([], "edit deployment web api"),
         ([], "replace -f two.json"),
         ([], "replace --force -f two.json"),
         ([], "delete -f one.json"),
@@ -203,6 +211,42 @@ def test_undo_restores_the_state_before_a_command(
     cluster: Cluster, steer: Steer, preparations: list[str], command: str
 ) -> None:
     assert_undo_restores(cluster, steer, ["apply -f one.json", *preparations], command)
+
+
+def lose_first_reply(monkeypatch: pytest.MonkeyPatch, method: str) -> list[object]:
+    """Break the connection once a call of an `Objects` method has been performed. The list gets the lost reply."""
+    lost: list[object] = []
+    make_stub = GrpcTransport._stub
+
+    def stub(transport: GrpcTransport, member: str, service: str) -> object:
+        real = make_stub(transport, member, service)
+
+        async def call(request: object, **options: object) -> object:
+            lost.append(await getattr(real, method)(request, **options))
+            raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, Metadata(), Metadata(), "Socket closed")
+
+        return real if lost or service != "Objects" else SimpleNamespace(**vars(real) | {method: call})
+
+    monkeypatch.setattr(GrpcTransport, "_stub", stub)
+    return lost
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("method", "command"),
+    [
+        ("Apply", "apply -f two.json"),
+        ("Patch", "scale deployment web api --replicas 1"),
+        ("Delete", "delete deployment web api --ignore-not-found"),
+    ],
+)
+def test_a_command_is_one_change_if_its_first_write_is_repeated(
+    cluster: Cluster, steer: Steer, monkeypatch: pytest.MonkeyPatch, method: str, command: str
+) -> None:
+    steer("apply -f one.json")
+    lost = lose_first_reply(monkeypatch, method)
+    assert_undo_restores(cluster, steer, [], command)
+    assert lost
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman_common.backups.results import RECOVERY_USER, SCHEDULE_USER
-from steersman_common.changes import ABSENT, Change, changes, walk
+from steersman_common.changes import ABSENT, LAST_APPLIED, Change, changes, walk
 from steersman_common.volumes.local import UNPROTECTED
 from steersman_common.wellknown import NODE_USER_PREFIX
 
@@ -138,10 +138,16 @@ def describe_write(resource: Resource, name: str, writes: Sequence[PastWrite], i
         return f"changed {subject}"
     differences = fields(writes[index + 1].kv.value, write.kv.value)
     if not differences:
-        return ""
+        is_applied = is_person(write.cause.actor) and _last_applied(writes[index + 1]) != _last_applied(write)
+        return f"changed {subject}: its last applied configuration" if is_applied else ""
     if any(change.path == "metadata.deletionTimestamp" for change in differences):
         return f"deleted {subject}"
     return f"changed {subject}: {summary(differences, secret=resource.kind == 'Secret')}"
+
+
+def _last_applied(write: PastWrite) -> str | None:
+    annotations: dict[str, str] = _with_empty_maps(write.kv.value)["metadata"]["annotations"]
+    return annotations.get(LAST_APPLIED)
 
 
 def summary(differences: Sequence[Change], *, secret: bool = False) -> str:
