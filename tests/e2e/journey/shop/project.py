@@ -37,13 +37,15 @@ class Shop:
     """`history` has the releases that rollbacks return to, and ends with the one that must serve.
 
     `unsettled` has the releases that a command is bringing or has left. `shipped` counts the runs of `up`.
-    `kill_points` has the numbers of the lines at which `up` is yet to be killed.
+    `kill_points` has the numbers of the lines at which `up` is yet to be killed. With `has_failure`, nothing has
+    taken back the last failed release, so a rollback goes to the current one.
     """
 
     users: list[User]
     history: list[Release]
     kill_points: list[int] = field(default_factory=list)
     shipped: int = 0
+    has_failure: bool = False
     unsettled: list[Release] = field(default_factory=list)
 
     @property

@@ -57,11 +57,13 @@ def ship(owner: Owner, user: User, release: Release) -> None:
         if release.rolls_back and not owner.may_fail(began):
             owner.harm("no automatic rollback", str(release.flaw))
         owner.steer(*user.compose(*shlex.split(command[1])[1:]))
+        owner.journey.shop.has_failure = False
     settle(owner)
     expect_only_current(owner)
 
 
 def check_exit_code(owner: Owner, release: Release, done: CompletedProcess[str], began: float) -> None:
+    owner.journey.shop.has_failure = bool(done.returncode) and not release.rolls_back
     if release.flaw and not done.returncode:
         owner.give_up("a bad release was accepted", release.flaw)
     if done.returncode and not release.flaw and not owner.may_fail(began):
@@ -115,5 +117,6 @@ def _start_anew(owner: Owner) -> None:
         owner.steer(*administrator.compose("down", "--remove-orphans"))
         owner.steer(*up)
         shop.history = [release]
+        shop.has_failure = False
         settle(owner)
         expect_only_current(owner)

@@ -65,13 +65,15 @@ def shop_rollback(owner: Owner) -> None:
     with changing(owner):
         if len(shop.history) < 2 or shop.current.number - shop.history[-2].number > KEPT_RECORDS // 2:
             _good_release(owner)
-        shop.unsettled.append(shop.history.pop())
+        if not shop.has_failure:
+            shop.unsettled.append(shop.history.pop())
         _roll_back(owner)
 
 
 def _roll_back(owner: Owner) -> None:
     """A second rollback would go further back, so one that a fault has interrupted is followed by a release."""
     began = time.time()
+    owner.journey.shop.has_failure = False
     owner.journey.shop.promise(owner.record)
     if not owner.attempt(*any_user(owner).compose("rollback")).returncode:
         settle(owner)
