@@ -239,7 +239,7 @@ async def test_a_team_sees_its_own_graphs_and_neither_others_nor_grafana(
     bindings = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings"
     await rest.made(bindings, {"metadata": {"name": "alice"}, "roleRef": role, "subjects": [subject]})
     async with opened("alice") as page:
-        await page.get_by_text('User "alice" cannot list resource "nodes"').wait_for()
+        await page.get_by_role("heading", name="in default").wait_for()
         await page.evaluate(GO, PAGE)
         await page.locator("figcaption", has_text="CPU 90%").wait_for()
         assert await page.get_by_role("link", name="Grafana").count() == 0
