@@ -18,6 +18,7 @@ const PATHS = {
   trash: 'M2 4h12M6 4V2h4v2M3.5 4l1 10h7l1-10',
   configuration: 'M2 4h12M2 8h12M2 12h12M5 2.5v3M11 6.5v3M7 10.5v3',
   nodes: 'M2 2h12v5H2zM2 9h12v5H2zM4.5 4.5H5M4.5 11.5H5',
+  composereleases: 'M3 4h1M6 4h7M3 8h1M6 8h7M3 12h1M6 12h7',
   yaml: 'M3 13l1-3 7-7 2 2-7 7z',
   terminal: 'M3 4l4 4-4 4M9 12h4',
   namespaces: 'M2 3h4l2 2h6v8H2z',

@@ -84,8 +84,8 @@ export const Menu = ({ current, isOpen, close }) =>
           ([name, [label, , isOffered = () => true]]) =>
             isOffered() && html`<a href=${href([name])} aria-current=${name === current ? 'page' : null}><${Icon} name=${name} />${label}</a>`,
         )}
+        ${!heading && html`<${WorkMenu} />`}
       `,
     )}
     <${MonitoringMenu} />
-    <${WorkMenu} />
   </nav>`

@@ -22,6 +22,7 @@ export function entries({ name, namespace, type, address, outside, externalName,
       `${address || `${name}.${namespace}`}:${port}${protocol === 'TCP' ? '' : `/${protocol.toLowerCase()}`}`,
       type === 'Headless' ? 'headless' : 'cluster IP',
     ])
+  if (type === 'Headless' && !ports.length) addresses.push([`${name}.${namespace}`, 'headless'])
   if (externalName) addresses.push([externalName, 'external name'])
   return addresses
 }

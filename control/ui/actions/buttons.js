@@ -35,7 +35,7 @@ const PERMISSIONS = {
   rollback: (object) => mayOn('patch', object),
   run: (object) => may('create', 'jobs.batch', object.metadata.namespace),
   cordon: (object) => mayOn('patch', object),
-  drain: (object) => mayOn('patch', object) && may('list', 'pods'),
+  drain: (object) => [mayOn('patch', object), may('list', 'pods')].every(Boolean),
   delete: (object) => mayOn('delete', object),
 }
 
