@@ -6,6 +6,7 @@ import ipaddress
 from pathlib import Path
 
 from lab.topology import LAB_REGISTRY, MACHINE_ADDRESS, MACHINE_NAME, SEGMENT, UPLINK_NETWORK
+from net.dns.entries import Client
 from net.dns.records import NO_SUCH_NAME, NO_SUCH_RECORD, OUTSIDE, A, Answer, Record, Zone
 
 
@@ -30,7 +31,7 @@ class MachineZone(Zone):
         self._addresses = reachable_hosts(text) | {MACHINE_NAME: MACHINE_ADDRESS}
         self.serial += 1
 
-    def answer(self, name: str, kind: int) -> Answer:
+    def answer(self, name: str, kind: int, client: Client | None = None) -> Answer:  # noqa: ARG002
         if name in self._addresses:
             return Answer(records=(Record(name, A, self._addresses[name]),)) if kind == A else NO_SUCH_RECORD
         if name == LAB_REGISTRY or name.endswith(f".{self.domain}"):

@@ -1,6 +1,12 @@
 from __future__ import annotations
 
-from lab.uplink.resolver import reachable_hosts
+from dnslib import DNSRecord
+
+from lab.topology import MACHINE_ADDRESS, MACHINE_NAME
+from lab.uplink.resolver import MachineZone, reachable_hosts
+from net.dns.server import DnsServer
+from net.dns.upstream import Upstream
+from steersman.clock import SystemClock
 
 HOSTS = """\
 127.0.0.1 localhost registry.local
@@ -17,3 +23,9 @@ not-an-address name
 
 def test_only_entries_that_a_lab_may_reach_are_served() -> None:
     assert reachable_hosts(HOSTS) == {"git.corp": "10.0.0.5", "git": "10.0.0.5"}
+
+
+def test_the_labs_dns_server_answers_with_the_machines_address():
+    server = DnsServer(MachineZone(), Upstream(list), SystemClock())
+    reply = server.respond(bytes(DNSRecord.question(MACHINE_NAME).pack()), stream=False)
+    assert str(DNSRecord.parse(reply).a.rdata) == MACHINE_ADDRESS
