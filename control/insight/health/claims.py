@@ -9,13 +9,12 @@ from control.insight.health.pods import of_pod
 from control.insight.health.relations import users_of
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, is_effect_of_node, waiting, wrong
 from control.insight.ref import Ref
-from control.views.kinds import NODE_NOT_READY
 from steersman.types import Node
 from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.volumes import failover
 from steersman_common.volumes.local import RESIZE_ERROR, SELECTED_NODE, node_of
-from steersman_common.wellknown import HOSTNAME
+from steersman_common.wellknown import HOSTNAME, NODE_NOT_READY
 
 
 def of_claim(claim: PersistentVolumeClaim, cluster: Cluster) -> Health:

@@ -11,11 +11,11 @@ from control.insight.health.containers import STARTING, of_container
 from control.insight.health.relations import workload_of
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, waiting, worst, wrong
 from control.insight.ref import Ref
-from control.views.kinds import NODE_NOT_READY
 from steersman.types import Event, Node, Pod
 from steersman.types.core import ContainerStatus
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.pods.references import claim_name, claim_names
+from steersman_common.wellknown import NODE_NOT_READY
 
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
 SETUP_FAILURES: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")  # reasons of events

@@ -170,7 +170,8 @@ class DashboardCalls:
             assert isinstance(client.transport, CommandTransport)
             about_git: list[str] = []
             client.transport.warn = about_git.extend
-            outcome = await _attempt(action, self._session, Guard(client, simulated.versions, simulated.revision).client())
+            guard = Guard(client, simulated.versions, simulated.revision)
+            outcome = await _attempt(action, self._session, guard.client())
             said = "\n".join(outcome["warnings"])  # most actions warn by themselves, also in their forecast
             outcome["warnings"] += [warning for warning in about_git if warning.partition(": ")[2] not in said]
             return outcome | {"revision": client.transport.first_revision}

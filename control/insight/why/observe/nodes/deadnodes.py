@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from control.insight.why.cluster.view import View
 from control.insight.why.fixes import Advice
-from control.views.kinds import NODE_NOT_READY
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume
 from steersman_common.nodes.faults import FaultKind, has_fault
 from steersman_common.nodes.recovery import recover_command
 from steersman_common.volumes.local import node_of
+from steersman_common.wellknown import NODE_NOT_READY
 
 
 def recover(node: str, first: str = "") -> Advice:

@@ -17,7 +17,6 @@ from control.insight.why.clues.pastpods import PastPod
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Grade, context, label
 from control.insight.why.observe.nodes import deadnodes
-from control.views.kinds import NODE_NOT_READY
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
@@ -27,6 +26,7 @@ from steersman_common.nodes import silences
 from steersman_common.nodes.silences import Silence
 from steersman_common.pods import failover
 from steersman_common.text.durations import human_duration
+from steersman_common.wellknown import NODE_NOT_READY
 
 RECENT_S: Final = 3600  # an older outage is only listed in the evidence
 MAX_LISTED: Final = 10

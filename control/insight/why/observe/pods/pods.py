@@ -46,6 +46,7 @@ from steersman_common.backups.savedobjects import controller_of
 from steersman_common.pods import failover
 from steersman_common.pods.references import claim_names
 from steersman_common.volumes.trash import IN_THE_WAY
+from steersman_common.wellknown import NODE_NOT_READY
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 MAX_OWNERS: Final = 4  # followed upwards from a pod; references may form a cycle
@@ -203,7 +204,7 @@ def absent_node(view: View, name: str, workload: str) -> Explanation | None:
 def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     """Explain a pod whose node was deleted or sends no heartbeats."""
     ready = pod.condition("Ready")
-    if ready is None or ready.reason != views.NODE_NOT_READY:
+    if ready is None or ready.reason != NODE_NOT_READY:
         return None
     name = pod.spec.node_name
     if view.is_missing(Node, "", name):

@@ -189,10 +189,10 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         repeat = "if the command that moves it was interrupted, repeat that command. The data is kept"
         yield wrong("has no volume at the moment", cause, repeat)
     elif claim.status.phase == "Lost":
-        volume = Ref("PersistentVolume", "", claim.spec.volume_name)
-        cause = Cause("volume-deleted", "{object} was deleted", object=volume)
+        lost = Ref("PersistentVolume", "", claim.spec.volume_name)
+        cause = Cause("volume-deleted", "{object} was deleted", object=lost)
         remedy: Remedy = provisioning.or_restore("create a new claim", claim.namespace, claim.name)
-        if not view.is_missing(PersistentVolume, "", journal_name(volume.name)):
+        if not view.is_missing(PersistentVolume, "", journal_name(lost.name)):
             cause = cause.wrapped("{cause}, or is being moved (you may not read PersistentVolumes)")
             remedy = reworded(remedy, "ask an administrator whether it is being moved. If not, {}")
         yield _with_copy(view, claim, wrong("has lost its volume", cause, remedy), cause)
