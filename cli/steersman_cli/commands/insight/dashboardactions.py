@@ -10,6 +10,7 @@ import asyncio
 import re
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, Literal
 
@@ -27,7 +28,8 @@ from steersman_cli.commands.insight.fix import RESTART_NEEDED, apply_fix
 from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
 from steersman_cli.commands.workloads.rollout import mark_restarted
 from steersman_cli.commands.workloads.rollout_history import Rollback
-from steersman_cli.compose.releases import _unsaved, lock
+from steersman_cli.compose.releases import _images, _jobs, _unsaved, lock
+from steersman_cli.compose.releases._records import History
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
@@ -125,6 +127,9 @@ class Compose(_Action, frozen=True, tag="compose"):
             except TimeoutError:
                 raise click.ClickException(" ".join([*said[-1:], "Nothing was changed: try again later."])) from None
             yield await stack.enter_async_context(held.guard(client))
+            if self.verb == "down":  # the registry is no part of a forecast, so `perform` leaves it alone
+                cluster = replace(session.registry_config(), namespace=self.namespace)
+                await asyncio.to_thread(_images.prune, cluster, self.project, [])
 
     async def perform(self, client: AsyncClient) -> list[str]:
         messages: list[str] = []
@@ -133,6 +138,14 @@ class Compose(_Action, frozen=True, tag="compose"):
             raise click.ClickException(f"project {self.project} has no services in namespace {self.namespace}")
         if self.verb in ("stop", "restart") and (risks := await _unsaved.at_risk(client, services)):
             raise click.ClickException(_unsaved.refusal(risks, "Stopping"))
+        if self.verb == "restart":
+            history = History(client, self.project, self.namespace)
+            await history.load()
+            if migrations := _jobs.recorded_migrations(history, services):
+                raise click.ClickException(
+                    f"nothing was restarted, because service {', '.join(migrations)} is still running. "
+                    "Try again when it has finished"
+                )
         try:
             async with asyncio.timeout(COMPOSE_TIMEOUT_S):
                 if self.verb == "down":

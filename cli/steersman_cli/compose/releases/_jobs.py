@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping
 
+from steersman_cli.compose.releases._records import History
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._states import POLL_S, Container, Service
 from steersman_cli.compose.releases._waiting import StartError
@@ -15,6 +16,15 @@ def running(existing: Mapping[str, Service], migrations: Iterable[str]) -> list[
     """Return those of some migrations that run, or are about to."""
     jobs = {name: existing[name] for name in migrations if name in existing and existing[name].kind == "jobs"}
     return sorted(name for name, job in jobs.items() if any(map(_is_at_work, job.current)))
+
+
+def recorded_migrations(history: History, existing: Mapping[str, Service]) -> list[str]:
+    """Return the running Jobs that some release has as migrations."""
+    jobs = running(existing, existing)
+    if not jobs:  # the records need not be decoded
+        return []
+    plans = [item for record in history.records for item in record.contents.services.items()]
+    return [job for job in jobs if any(name == job and plan.is_migration for name, plan in plans)]
 
 
 async def wait(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from steersman.client import AsyncClient
@@ -97,8 +97,5 @@ class ProjectRunner:
         self, history: History, project: Project, existing: dict[str, Service], timeout_s: float
     ) -> dict[str, Service]:
         """The file may have renamed or dropped the migration that an earlier command has started."""
-        names: Collection[str] = _contents.migrations(project)
-        if _jobs.running(existing, existing):
-            plans = (item for record in history.records for item in record.contents.services.items())
-            names = {*names, *(name for name, plan in plans if plan.is_migration)}
+        names = {*_contents.migrations(project), *_jobs.recorded_migrations(history, existing)}
         return await _jobs.wait(self._remover, existing, names, timeout_s, self._say)
