@@ -10,12 +10,15 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
+import msgspec
+
 from steersman.types.meta import ObjectMeta
 from steersman_cli import sleeping
 from steersman_cli.compose.conversion import scheduling
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion.convert import written_volumes
 from steersman_cli.compose.releases import (
+    _checks,
     _contents,
     _inspection,
     _jobs,
@@ -109,6 +112,9 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
     images = images_of(contents, {}, source.summary.images)
     runnable = _with_pulled_digests(contents, started, images, existing)
     plans = {name: runnable.services[name] for name in started if name not in destination.stopped}
+    routed = [name for name in contents.services if name in {*existing, *started} - spared.keys()]
+    documents = [each for name in routed for each in (contents.services[name].workload, *contents.services[name].parts)]
+    _checks.owners(target, documents, existing)
     await _check_sources(releaser, source, plans, existing, timeout_s)
 
     record = None
@@ -120,7 +126,6 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
         )
     if started or leaving or is_asked:
         target.say(f"Going back to {source}")
-    routed = [name for name in contents.services if name in {*existing, *started} - spared.keys()]
     scope = Scope(
         started=started,
         stopped=destination.stopped,
@@ -156,7 +161,9 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
     if spared:
         lines.append(f"To take back every service, run `{command(target, '--all', str(source.number))}`")
     else:
-        lines.append(f"Release {source.number} {'runs again' if started else 'still runs'}")
+        absent = sorted(source.contents.services.keys() - contents.services.keys())  # `down` has removed them
+        without = f", without {', '.join(absent)}" if absent else ""
+        lines.append(f"Release {source.number} {'runs again' if started else 'still runs'}{without}")
     return lines
 
 
@@ -168,13 +175,21 @@ def command(target: Target, *arguments: str) -> str:
 
 
 def _running_plans(history: History, existing: Mapping[str, Service]) -> dict[str, Contents]:
-    """Return, for each service, the newest release whose workload it has."""
-    running = {}
+    """Return, for each service, the newest release whose workload it has.
+
+    A service that was changed by hand gets the newest release with its name, and the template that it has.
+    """
+    running, changed = {}, {}
     for record in history.records:
         for name, plan in record.contents.services.items():
-            if name in existing and plan.is_run_by(existing[name]):
+            if (service := existing.get(name)) is None:
+                continue
+            if plan.is_run_by(service):
                 running[name] = record.contents
-    return running
+            elif not (plan.is_job or service.kind == "jobs" or _takeover.is_unrecorded(service)):
+                services = {name: plan.with_template(_takeover.template_of(service))}
+                changed[name] = msgspec.structs.replace(record.contents, services=services)
+    return changed | running
 
 
 def _spared(

@@ -11,7 +11,7 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.compose.conversion import networking
-from steersman_cli.compose.conversion._claims import PROJECT
+from steersman_cli.compose.conversion._claims import PROJECT, project_of
 from steersman_cli.compose.releases import _overlap, _ownership
 from steersman_cli.compose.releases._contents import Contents, Plan
 from steersman_cli.compose.releases._objects import PART_KINDS, Objects
@@ -111,7 +111,8 @@ class Routing:
             return
         labels = (await self._client.get("namespaces", self._namespace))["metadata"].get("labels", {})
         changes: dict[str, str | None] = dict.fromkeys(sorted(wanted - labels.keys()), "true")
-        if is_final and labels.get(PROJECT) == self._project:  # in anyone else's namespace, others may need the label
+        is_alone = all(project_of(document) == self._project for document in self._objects.live.values())
+        if is_final and is_alone and labels.get(PROJECT) == self._project:  # or else others may need the label
             prefix = DNS_GROUP + networking.GROUP_PREFIX
             changes |= {key: None for key in labels.keys() - wanted if key.startswith(prefix)}
         if not changes:

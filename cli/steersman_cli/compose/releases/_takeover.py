@@ -6,8 +6,10 @@ holds the addresses of pods, and the environment moves into Secrets.
 
 from __future__ import annotations
 
+import asyncio
 import copy
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from steersman.client import AsyncClient
@@ -25,9 +27,12 @@ from steersman_cli.compose.releases._records import History
 from steersman_cli.compose.releases._removal import REPLICAS
 from steersman_cli.compose.releases._states import STOPPED, Service
 from steersman_cli.compose.releases._waiting import COMPLETED, STARTED
+from steersman_common.backups.savedobjects import controller_of
+from steersman_common.notfound import ignoring
 from steersman_common.pods import compose
 from steersman_common.wellknown import RESTARTED_AT
 
+EXPIRY_TIMEOUT_S: Final = 10.0  # a controller keeps a revision as long as a pod has it
 _SPEC_FIELDS: Final = ("replicas", "selector", "strategy", "updateStrategy", "minReadySeconds", "template")
 _ANNOTATIONS: Final = (_binds.DATA_IN_CLAIMS, _imagevolumes.RECORD)
 
@@ -70,7 +75,7 @@ async def baseline(
             plan = await _found(target, conversion, project, service)
         elif plan is not None and not plan.is_job and service.workload["kind"] == plan.workload["kind"]:
             is_changed_by_hand = not any(each.is_run_by(service) for each in (plan, *attempts))
-            plan = plan.with_template(_template_of(service)) if is_changed_by_hand else plan
+            plan = plan.with_template(template_of(service)) if is_changed_by_hand else plan
         if plan is not None:
             services[name] = plan
     if history.current is not None:
@@ -93,7 +98,7 @@ async def _found(target: Target, conversion: Conversion, project: Project, servi
             return None
     else:
         spec = {key: live["spec"][key] for key in _SPEC_FIELDS if key in live["spec"]}
-        spec["template"] = _template_of(service)
+        spec["template"] = template_of(service)
     annotations = live["metadata"].get("annotations", {})
     if spec.get("replicas") == 0:
         spec["replicas"] = int(annotations.get(REPLICAS, 1))
@@ -111,7 +116,7 @@ async def _found(target: Target, conversion: Conversion, project: Project, servi
     return _contents.plan_of(project, name, workload, [_ownership.applied(part) for part in parts])
 
 
-def _template_of(service: Service) -> Document:
+def template_of(service: Service) -> Document:
     """Return a service's pod template without the marks of a stop or a restart."""
     template: Document = copy.deepcopy(service.workload["spec"]["template"])
     template["metadata"].setdefault("annotations", {}).pop(RESTARTED_AT, None)
@@ -130,9 +135,10 @@ def _is_pinned(conversion: Conversion, project: Project, service: Service) -> bo
 async def delete_remains(target: Target, existing: Mapping[str, Service]) -> None:
     """Delete the revisions, exited Jobs and one-off containers of an earlier version. They show the variables' values."""
     recorded = [service for service in existing.values() if not is_unrecorded(service)]
-    await target.remover.delete_revisions(
-        recorded, lambda each: RECORDED not in each["metadata"].get("annotations", {})
-    )
+    await target.remover.delete_revisions(recorded, _is_earlier)
+    for service in recorded:
+        if service.kind == "daemonsets":
+            await _expire_revisions(target, service)
     for service in existing.values():
         if service.kind == "jobs" and is_unrecorded(service) and all(each.pod.finished for each in service.containers):
             await target.remover.delete(service.kind, service.name)
@@ -140,6 +146,34 @@ async def delete_remains(target: Target, existing: Mapping[str, Service]) -> Non
         has_values = any(variable.value for variable in container.pod.spec.containers[0].env)
         if container.is_one_off and container.pod.finished and has_values:
             await target.remover.delete("pods", container.pod.name)
+
+
+def _is_earlier(revision: Document) -> bool:
+    return RECORDED not in revision["metadata"].get("annotations", {})
+
+
+async def _expire_revisions(target: Target, service: Service) -> None:
+    """Make a DaemonSet's controller delete the revisions of an earlier version, because the role `edit` may not."""
+    uid = service.workload["metadata"]["uid"]
+
+    async def has_earlier() -> bool:
+        with ignoring("Forbidden"):
+            revisions = await target.remover.labelled("controllerrevisions")
+            return any(_is_earlier(each) and controller_of(each).get("uid") == uid for each in revisions)
+        return False
+
+    async def set_limit(limit: int | None) -> None:
+        patch = {"spec": {"revisionHistoryLimit": limit}}
+        await target.client.patch(service.kind, service.name, patch, target.namespace)
+
+    if not await has_earlier():
+        return
+    await set_limit(0)
+    with suppress(TimeoutError):  # the next `up` tries again
+        async with asyncio.timeout(EXPIRY_TIMEOUT_S):
+            while await has_earlier():
+                await asyncio.sleep(_states.POLL_S)
+    await set_limit(service.workload["spec"].get("revisionHistoryLimit"))
 
 
 def dependents_first(contents: Contents, names: Sequence[str], running: Collection[str]) -> Dependencies:

@@ -169,6 +169,7 @@ class Up:
         scope = self._release_scope(contents, before, taken_over)
         if self._options.renew_anonymous_volumes:
             await self._renew_anonymous_volumes()
+        self._report_left_overs(before)
         record = await self._record(contents)
         application = Application(target, self._with_kept(contents), scope, self._existing)
         try:
@@ -192,6 +193,21 @@ class Up:
             await self._releaser.tidy(needed=set(map(key_of, self._conversion.shared)))
         if not self._keeps:  # at every `up`, because the one that took the project over may have been killed
             await _takeover.delete_remains(target, application.existing)
+
+    def _report_left_overs(self, before: Contents) -> None:
+        """Name the services that an unfinished release has changed, and that this `up` leaves alone."""
+        for name, service in sorted(self._existing.items()):
+            if name in (*self._released, *self._leaving) or service.kind == "jobs":
+                continue
+            if name in before.services and before.services[name].is_run_by(service):
+                continue
+            for record in reversed(self._history.unfinished):
+                if name in record.contents.services and record.contents.services[name].is_run_by(service):
+                    self._target.say(
+                        f"Warning: service {name} still runs release {record.number}, which has not succeeded. "
+                        "Run `up` without the names of services to release it too"
+                    )
+                    break
 
     def _scope(self) -> Scope:
         annotations = {_states.FILES: ",".join(str(file.absolute()) for file in self._project.files)}
