@@ -22,8 +22,10 @@ from steersman_common.backups import savedobjects as objects
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.notfound import ignoring
+from steersman_common.pods.composereleases import RELEASE
 from steersman_common.text.shell import shell_command
 from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.backup.restoring import composerecords
 
 POLICIES: Final = "networking.k8s.io/v1/NetworkPolicy"
 POLICY_NAME: Final = "steersman-copy"
@@ -149,6 +151,9 @@ async def open_copy(client: AsyncClient, copy: str) -> bool:
         metadata = {"resourceVersion": policy["metadata"]["resourceVersion"], "annotations": {SAVED_EGRESS: None}}
         patch = {"metadata": metadata, "spec": {"egress": _egress(opened(policy))}}
         await client.patch(POLICIES, policy["metadata"]["name"], patch, copy)
+    for record in (await client.list("configmaps", copy, labels=RELEASE)).items:  # a rollback applies their policies
+        if (rewritten := composerecords.with_policies(record, opened)) != record:
+            await client.patch("configmaps", record["metadata"]["name"], {"binaryData": rewritten["binaryData"]}, copy)
     for policy in closing:  # last, so that the pods never lose their connections to each other
         with ignoring("NotFound"):
             await client.delete(POLICIES, policy["metadata"]["name"], copy, uid=policy["metadata"]["uid"])

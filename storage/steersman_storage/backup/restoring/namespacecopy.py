@@ -24,7 +24,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from steersman.document import Document
-from steersman_common.annotations import ACME_ENABLED
+from steersman_common.annotations import ACME_ENABLED, DNS_GROUP
 from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network import ingressproxy, tracing
@@ -65,6 +65,9 @@ class NamespaceCopy:
             for volume in of_kind(saved, "PersistentVolume")
             if local.PROVISIONED_BY in volume["metadata"].get("annotations", {})
         }
+        self._variables = composerecords.variable_names(
+            document for document in saved if document["metadata"].get("namespace") == original
+        )
         services = [service["metadata"] for service in of_kind(saved, "Service")]
         names = [service["name"] for service in services if service["namespace"] == original]
         # Matches the original namespace in DNS names, service account names, settings, command lines and API paths.
@@ -123,7 +126,7 @@ class NamespaceCopy:
         document, changes = self._redirect(original), []
         kind, metadata, spec = objects.core_kind(document), document["metadata"], document.get("spec") or {}
         if kind == "Secret" and original.get("data"):
-            document["data"] = self._redirect_secret(original["data"])
+            document["data"] = self._redirect_secret(metadata.get("name", ""), original["data"])
         if any(document.get(key) != original.get(key) for key in ("spec", "data")):
             changes.append(f"referred to the namespace {self._original}, and now refers to {self._target}")
         annotations = metadata.get("annotations") or {}
@@ -132,8 +135,12 @@ class NamespaceCopy:
         match kind:
             case "Namespace":
                 metadata["name"] = self._target
+                labels = metadata.get("labels") or {}
                 for key in NAMESPACE_ROLES:
-                    (metadata.get("labels") or {}).pop(key, None)
+                    labels.pop(key, None)
+                for key in [key for key in labels if key.startswith(DNS_GROUP)]:
+                    del labels[key]
+                    changes.append(f"lacks the label {key}, with which it would answer to the original's names")
                 if annotations.pop(ALLOWED_SOURCES, None):
                     changes.append(f"lacks the annotation {ALLOWED_SOURCES}, with which pods can bypass policies")
             case "NetworkPolicy":
@@ -193,14 +200,14 @@ class NamespaceCopy:
             return self._target + node.removeprefix(self._original)
         return self._reference.sub(rf"\g<1>{self._target}", node)
 
-    def _redirect_secret(self, data: Document) -> Document:
-        texts = {}
+    def _redirect_secret(self, name: str, data: Document) -> Document:
+        redirected = dict(data)
         for key, value in data.items():
+            field = self._variables.get((name, key), key)
             with suppress(ValueError, TypeError):  # binary data stays as it is
-                texts[key] = base64.b64decode(value).decode()
-        return data | {
-            key: base64.b64encode(text.encode()).decode() for key, text in self._redirect(texts, "data").items()
-        }
+                text = self._redirect({field: base64.b64decode(value).decode()}, "data")[field]
+                redirected[key] = base64.b64encode(text.encode()).decode()
+        return redirected
 
     def _shared_gateways(self, spec: Document) -> list[Document]:
         return [

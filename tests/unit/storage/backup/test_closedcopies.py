@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import base64
+import gzip
+import json
 from collections.abc import Sequence
 
 import pytest
@@ -13,6 +16,7 @@ from steersman.types.networking import NetworkPolicy
 from steersman_common.network import networkpolicies
 from steersman_common.network.networkpolicies import Party
 from steersman_common.network.podsources import ALLOWED_SOURCES
+from steersman_common.pods.composereleases import OBJECTS_KEY, RELEASE
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 from steersman_storage.backup.restoring import closedcopies
 from steersman_storage.backup.restoring.namespacecopy import NamespaceCopy
@@ -80,6 +84,24 @@ async def test_a_copy_is_closed_until_it_is_opened(egress: str, names: list[str]
     assert await closedcopies.open_copy(client, "copy")
     assert await reachable(client, "copy") == EGRESS_RULES[egress]
     assert not await closedcopies.open_copy(client, "copy")
+
+
+async def test_a_rollback_in_an_opened_copy_applies_open_policies() -> None:
+    contents = {"policies": [policy("[{}]")], "services": {}}
+    objects = {OBJECTS_KEY: base64.b64encode(gzip.compress(json.dumps(contents).encode())).decode()}
+    metadata = {"name": "release", "namespace": "shop", "labels": {RELEASE: "1"}}
+    client = await cluster_with_copy(
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": objects}, ["copy"]
+    )
+
+    async def recorded_egress() -> list[Document]:
+        record = await client.get("configmaps", "release", "copy")
+        (recorded,) = json.loads(gzip.decompress(base64.b64decode(record["binaryData"][OBJECTS_KEY])))["policies"]
+        return recorded["spec"]["egress"]
+
+    assert await recorded_egress() == []
+    await closedcopies.open_copy(client, "copy")
+    assert await recorded_egress() == [{}]
 
 
 async def test_opening_keeps_the_rules_that_a_tool_has_written_since() -> None:

@@ -11,7 +11,8 @@ import pytest
 from steersman.goyaml import load
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _contents
+from steersman_cli.compose.releases import _contents, _environment
+from steersman_common.annotations import DNS_GROUP
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.pods.composereleases import OBJECTS_KEY, RELEASE
@@ -138,8 +139,7 @@ def test_a_rollback_in_a_copy_gets_neither_the_hosts_nor_the_files_of_the_origin
     web["volumes"] = [{"type": "bind", "source": "/tmp", "target": "/state"}]
     project = Project("shop", {"name": "shop", "services": {"web": web}}, ())
     contents = _contents.of_conversion(convert(project, local=True, publish=True), project, ["web"])
-    encoded = base64.b64encode(_contents.encode(contents)).decode()
-    record = saved("ConfigMap", "r", metadata={"labels": {RELEASE: "1"}}, binaryData={OBJECTS_KEY: encoded})
+    record = record_of(contents)
 
     plan = _contents.decode(base64.b64decode(copied(record)["binaryData"][OBJECTS_KEY]), "shop", "copy").services["web"]
     (ingress,) = [part for part in plan.parts if part["kind"] == "Ingress"]
@@ -147,3 +147,27 @@ def test_a_rollback_in_a_copy_gets_neither_the_hosts_nor_the_files_of_the_origin
     assert "hostPath" in contents.services["web"].template["spec"]["volumes"][0]
     assert "hostPath" not in plan.template["spec"]["volumes"][0]
     assert not plan.template["spec"]["containers"][0]["securityContext"]["privileged"]
+
+
+def record_of(contents: _contents.Contents) -> dict[str, Any]:
+    encoded = base64.b64encode(_contents.encode(contents)).decode()
+    return saved("ConfigMap", "r", metadata={"labels": {RELEASE: "1"}}, binaryData={OBJECTS_KEY: encoded})
+
+
+def test_a_copy_leaves_the_networks_that_the_original_shares_with_other_projects() -> None:
+    namespace = saved("Namespace", "shop", metadata={"labels": {DNS_GROUP + "edge": "true", "team": "a"}})
+    assert copied(namespace)["metadata"]["labels"] == {"team": "a"}
+    record = copied(record_of(_contents.Contents(dns_groups=["edge"])))
+    assert _contents.decode(base64.b64decode(record["binaryData"][OBJECTS_KEY]), "shop", "copy").dns_groups == []
+
+
+@pytest.mark.parametrize("is_recorded", [False, True], ids=["running", "of an earlier release"])
+def test_a_compose_variable_is_redirected_by_its_name(is_recorded: bool) -> None:
+    container = {"env": [{"name": "WATCH_NAMESPACE", "value": "shop"}, {"name": "POSTGRES_DB", "value": "shop"}]}
+    secret = saved("Secret", "web.env.0123456789", data=_environment.move_out(container, "web.env.0123456789"))
+    user = saved("Deployment", "web", spec={"template": {"spec": {"containers": [container]}}})
+    if is_recorded:
+        user = record_of(_contents.Contents(services={"web": _contents.Plan(workload=user)}))
+
+    data = NamespaceCopy("shop", "copy", [user, secret], ()).convert(secret)["data"]
+    assert [base64.b64decode(value) for value in data.values()] == [b"copy", b"shop"]
