@@ -1,7 +1,7 @@
 """Finds the revision of a write whose reply was lost.
 
-The transport repeats such a write, and the second reply says only that nothing has changed, or that the object is gone.
-The object's history still has the first attempt, on whichever member answers now.
+The transport or a forwarding member repeats such a write, and the second reply says only that nothing has changed, or
+that the object is gone. The object's history still has the first attempt, on whichever member answers now.
 """
 
 from __future__ import annotations

@@ -95,7 +95,8 @@ class CommandTransport(GrpcTransport):
         began = clock.time()
 
         async def revision_of(answer: Any) -> int:
-            if self._lost_replies == lost_before:
+            was_repeated = isinstance(answer, pb.WriteResponse) and answer.repeated  # by the member that forwarded it
+            if self._lost_replies == lost_before and not was_repeated:
                 return first_written_revision(answer)
             from steersman_cli.framework.lostwrites import lost_revision  # noqa: PLC0415 - it is rarely needed
 

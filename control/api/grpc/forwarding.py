@@ -145,15 +145,15 @@ class LeaderClient:
             changed = self._leadership.changed
             try:
                 if self._leadership.is_self:
-                    return await local(request, caller)
+                    return _marked(await local(request, caller), repeated)
                 if caller.via:
                     raise no_leader(self._leadership.leader)  # forwarded here by mistake: the forwarding member retries
                 if not isinstance(request, Message):
                     request = request()
-                return await self._forward(service, method, request, caller, deadline)
+                return _marked(await self._forward(service, method, request, caller, deadline), repeated)
             except ApiError as error:
                 if repeated and _was_done(method, request, error):
-                    return pb.WriteResponse(outcome=pb.WriteResponse.DELETED)
+                    return pb.WriteResponse(outcome=pb.WriteResponse.DELETED, repeated=True)
                 problem = error
             except BrokenError as broken:
                 repeated = repeated or not broken.never_sent
@@ -313,6 +313,13 @@ def _is_repeatable(method: str, request: object) -> bool:
 def _was_done(method: str, request: object, error: ApiError) -> bool:
     """Return whether a retried call's error shows that the first attempt succeeded."""
     return method == "Delete" and error.reason == "NotFound" and isinstance(request, pb.DeleteRequest)
+
+
+def _marked(answer: Any, repeated: bool) -> Any:
+    """Tell the client that a write was repeated, because the answer may then not show what it has changed."""
+    if repeated and isinstance(answer, pb.WriteResponse):
+        answer.repeated = True
+    return answer
 
 
 def _uncertain(method: str) -> ApiError:

@@ -19,6 +19,7 @@ from grpc.aio import Metadata
 from steersman.document import Document
 from steersman.testing import Cluster, local_cluster
 from steersman.transport import GrpcTransport
+from steersman.v1 import objects_pb2 as pb
 from steersman_cli import main
 from steersman_common.wellknown import DEPLOYMENT_REVISION
 from tests.support.patience import wait_until
@@ -231,7 +232,30 @@ def lose_first_reply(monkeypatch: pytest.MonkeyPatch, method: str) -> list[objec
     return lost
 
 
+def repeat_first_write(monkeypatch: pytest.MonkeyPatch, method: str) -> list[object]:
+    """Answer as a follower does that has lost the leader's reply. The list gets the lost reply."""
+    lost: list[object] = []
+    make_stub = GrpcTransport._stub
+
+    def stub(transport: GrpcTransport, member: str, service: str) -> object:
+        real = make_stub(transport, member, service)
+
+        async def call(request: object, **options: object) -> object:
+            lost.append(await getattr(real, method)(request, **options))
+            if method == "Delete":
+                return pb.WriteResponse(outcome=pb.WriteResponse.DELETED, repeated=True)
+            answer = await getattr(real, method)(request, **options)
+            answer.repeated = True
+            return answer
+
+        return real if lost or service != "Objects" else SimpleNamespace(**vars(real) | {method: call})
+
+    monkeypatch.setattr(GrpcTransport, "_stub", stub)
+    return lost
+
+
 @pytest.mark.slow
+@pytest.mark.parametrize("lose", [lose_first_reply, repeat_first_write])
 @pytest.mark.parametrize(
     ("method", "command"),
     [
@@ -241,10 +265,10 @@ def lose_first_reply(monkeypatch: pytest.MonkeyPatch, method: str) -> list[objec
     ],
 )
 def test_a_command_is_one_change_if_its_first_write_is_repeated(
-    cluster: Cluster, steer: Steer, monkeypatch: pytest.MonkeyPatch, method: str, command: str
+    cluster: Cluster, steer: Steer, monkeypatch: pytest.MonkeyPatch, method: str, command: str, lose
 ) -> None:
     steer("apply -f one.json")
-    lost = lose_first_reply(monkeypatch, method)
+    lost = lose(monkeypatch, method)
     assert_undo_restores(cluster, steer, [], command)
     assert lost
 

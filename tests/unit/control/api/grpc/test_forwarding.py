@@ -104,6 +104,13 @@ async def test_what_may_have_happened_and_would_harm_twice_is_not_repeated(leade
     assert "may or may not have completed" in refused.value.message
 
 
+@pytest.mark.parametrize("never_sent", [True, False])
+async def test_the_client_learns_that_a_write_was_repeated(leadership, never_sent):
+    unchanged = pb.WriteResponse(outcome=pb.WriteResponse.UNCHANGED)
+    link = Link(leadership, BrokenError("reset", never_sent=never_sent), unchanged)
+    assert (await call(link, "Apply", pb.ApplyRequest())).repeated != never_sent
+
+
 async def test_a_repeated_creation_says_that_it_is_one(leadership):
     link = Link(leadership, BrokenError("reset", never_sent=False), "done")
     assert await call(link, "Create", pb.CreateRequest()) == "done"
