@@ -240,6 +240,7 @@ def steer(
     Run something:
       steer create deployment web --image nginx
       steer apply -f web.yaml  # or from a manifest, or a directory of them
+      steer compose up -d      # or from a Compose file
       steer get pods
 
     \b

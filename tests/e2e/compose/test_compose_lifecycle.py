@@ -4,6 +4,7 @@ The cases `image-volumes*` in `samples/docker` compare the volumes with Docker. 
 """
 
 import json
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -69,7 +70,7 @@ def test_a_container_with_the_only_copy_is_kept_until_its_data_is_given_up(proje
     for command in (("up", "--wait"), ("restart",), ("stop",)):
         refused = project.run(*command)
         assert refused.returncode == 1
-        assert "steer compose stop --discard-data db" in refused.stderr
+        assert re.search(r"steer compose -p \S+ stop --discard-data db", refused.stderr)
     assert project("exec", "-T", "db", "ls", "/var/lib/store") == "rows\n"
 
     project("stop", "--discard-data", "db")

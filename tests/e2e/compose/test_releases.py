@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 import signal
 import ssl
 import subprocess
@@ -108,7 +109,7 @@ def test_a_broken_release_is_rolled_back_and_its_log_stays(shop: Shop, fault: st
     assert set(load.accepted.values()) == {before}
     assert log in output
     assert ("500 Internal Server Error" in output) == (fault == "unhealthy"), "the health check's output"
-    assert "steer compose logs" not in output
+    assert not re.search(r"steer compose -p \S+ logs", output)
     assert output.count("service/migrate started") == 1
     assert "What service migrate has done is not undone" in output
     assert log in shop.lab.steer("logs", "deployment/web", "--deleted", "-n", shop.name)

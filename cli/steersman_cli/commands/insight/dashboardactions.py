@@ -37,7 +37,6 @@ from steersman_cli.framework.merging import apply_edit
 from steersman_cli.framework.session import Session, label_of
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import Manager, manager_of
-from steersman_common.text.shell import shell_command
 from steersman_storage.updates import Change, Update, update_object
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
@@ -137,7 +136,7 @@ class Compose(_Action, frozen=True, tag="compose"):
         if not (services := await remover.services()):
             raise click.ClickException(f"project {self.project} has no services in namespace {self.namespace}")
         if self.verb in ("stop", "restart") and (risks := await _unsaved.at_risk(client, services)):
-            raise click.ClickException(_unsaved.refusal(risks, "Stopping"))
+            raise click.ClickException(_unsaved.refusal(services, risks, "Stopping"))
         if self.verb == "restart":
             history = History(client, self.project, self.namespace)
             await history.load()
@@ -164,7 +163,7 @@ class Compose(_Action, frozen=True, tag="compose"):
                     await remover.rerun_exited(service)
                 elif service.kind == "jobs" and all(container.pod.finished for container in service.containers):
                     messages.append(
-                        f"service {name} has exited: run it again with `{shell_command('steer compose start {}', name)}`"
+                        f"service {name} has exited: run it again with `{service.command('start {}', name)}`"
                     )
         return messages
 

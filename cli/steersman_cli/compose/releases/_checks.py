@@ -30,7 +30,7 @@ async def unsaved_data(
     risks = risks or await _unsaved.at_risk(client, {name: replaced[name] for name in replaced.keys() - set(renewed)})
     if risks:
         raise StartError(
-            f"{_unsaved.refusal(risks, 'Replacing')}. To start only the other services, use `up --no-recreate`"
+            f"{_unsaved.refusal(replaced, risks, 'Replacing')}. To start only the other services, use `up --no-recreate`"
         )
 
 

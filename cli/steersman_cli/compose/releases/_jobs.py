@@ -9,7 +9,6 @@ from steersman_cli.compose.releases._records import History
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._states import POLL_S, Container, Service
 from steersman_cli.compose.releases._waiting import StartError
-from steersman_common.text.shell import shell_command
 
 
 def running(existing: Mapping[str, Service], migrations: Iterable[str]) -> list[str]:
@@ -44,9 +43,10 @@ async def wait(
                 existing = await remover.services()
     except TimeoutError:
         names = running(existing, migrations)
+        stop = existing[names[0]].command("stop {}", names)
         raise StartError(
             f"nothing was changed, because service {', '.join(names)} is still running after {timeout_s:g} s. "
-            f"Try again later, or end it with `{shell_command('steer compose stop {}', names)}`"
+            f"Try again later, or end it with `{stop}`"
         ) from None
     return existing
 

@@ -18,7 +18,6 @@ from steersman_cli.compose.releases import _pinning
 from steersman_common.changes import LAST_APPLIED
 
 _NETWORK_POLICY: Final = re.compile(r"network-|internal-|no-network")
-_PARTS: Final = (("v1", "Service"), ("networking.k8s.io/v1", "NetworkPolicy"), ("networking.k8s.io/v1", "Ingress"))
 _HEADLESS_FIELDS: Final = frozenset(("clusterIP", "publishNotReadyAddresses", "selector", "ports"))
 
 
@@ -29,22 +28,6 @@ def applied(document: Document) -> Document:
     except ValueError:
         return {}
     return manifest if isinstance(manifest, dict) else {}
-
-
-def only_parts(manifests: list[Document]) -> list[Document]:
-    """Return the Services, policies and Ingresses among recorded manifests, with the Ingresses last.
-
-    The manifests come from annotations, whose writer may have fewer permissions than the user who applies them.
-    """
-    parts = [
-        manifest
-        for part in _PARTS
-        for manifest in manifests
-        if (manifest.get("apiVersion"), manifest.get("kind")) == part
-    ]
-    for manifest in parts:
-        manifest["metadata"].pop("namespace", None)
-    return parts
 
 
 def service_of(document: Document) -> str | None:

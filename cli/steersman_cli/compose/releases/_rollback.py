@@ -15,7 +15,6 @@ import msgspec
 from steersman.types.meta import ObjectMeta
 from steersman_cli import sleeping
 from steersman_cli.compose.conversion import scheduling
-from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion.convert import written_volumes
 from steersman_cli.compose.releases import (
     _checks,
@@ -27,6 +26,7 @@ from steersman_cli.compose.releases import (
     _removal,
     _takeover,
 )
+from steersman_cli.compose.releases._advice import compose_command
 from steersman_cli.compose.releases._applying import Application, Scope, Target
 from steersman_cli.compose.releases._contents import Contents, Plan
 from steersman_cli.compose.releases._records import History, Record
@@ -36,7 +36,6 @@ from steersman_cli.compose.releases._waiting import StartError
 from steersman_common import scaledtozero
 from steersman_common.notfound import or_none
 from steersman_common.pods.composereleases import Image, State
-from steersman_common.text.shell import shell_command
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,9 +168,7 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
 
 def command(target: Target, *arguments: str) -> str:
     """Return the command for a rollback, in a form that works in any directory."""
-    namespace = None if target.namespace == object_name(target.project) else target.namespace
-    template = " ".join(["steer compose -p {} rollback", *arguments])
-    return shell_command(template, target.project, namespace=namespace)
+    return compose_command(target.project, target.namespace, " ".join(["rollback", *arguments]))
 
 
 def _running_plans(history: History, existing: Mapping[str, Service]) -> dict[str, Contents]:

@@ -12,8 +12,9 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import ContainerStatus
-from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
+from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name, project_of
 from steersman_cli.compose.conversion._gpus import GPU
+from steersman_cli.compose.releases._advice import compose_command
 from steersman_common import scaledtozero
 from steersman_common.notfound import ignoring
 from steersman_common.pods import compose, exits, failover
@@ -164,6 +165,10 @@ class Service:
         """The workload's name."""
         return str(self.workload["metadata"]["name"])
 
+    def command(self, template: str, *values: object) -> str:
+        """Return a Compose command for this service's project."""
+        return compose_command(project_of(self.workload), self.workload["metadata"]["namespace"], template, *values)
+
     @property
     def current(self) -> list[Container]:
         """The containers that have the workload's present configuration."""
@@ -308,7 +313,7 @@ class UnmetError(Exception):
 
 def meets(service: Service, condition: str) -> bool:
     """Whether a service meets a condition of `depends_on`. Raises UnmetError if it never will."""
-    logs = f"see `{shell_command('steer compose logs {}', service_of(service.workload))}`"
+    logs = f"see `{service.command('logs {}', service_of(service.workload))}`"
     for container in service.current:
         if container.start_error:
             raise UnmetError(f"cannot start: {container.start_error}")

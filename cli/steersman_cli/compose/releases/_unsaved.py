@@ -21,8 +21,7 @@ from steersman.types import Pod
 from steersman_cli.compose.conversion import _imagevolumes
 from steersman_cli.compose.conversion._claims import project_of
 from steersman_cli.compose.releases import _inspection
-from steersman_cli.compose.releases._states import Service
-from steersman_common.text.shell import shell_command
+from steersman_cli.compose.releases._states import Service, service_of
 
 # In /proc/self/mountinfo: a directory that the agent made for a VOLUME of the image, and its path in the container.
 _IMAGE_VOLUME: Final = re.compile(r"^\S+ \S+ \S+ \S*/volumes/\d+ (\S+)", re.MULTILINE)
@@ -91,23 +90,25 @@ async def at_risk(client: AsyncClient, services: Mapping[str, Service]) -> dict[
     return {name: paths for name, paths in zip(names, results, strict=True) if paths}
 
 
-def refusal(risks: Mapping[str, Sequence[str]], action: str) -> str:
+def refusal(services: Mapping[str, Service], risks: Mapping[str, Sequence[str]], action: str) -> str:
     """Explain why nothing was changed. `action` is a word such as "Stopping"."""
     facts = "; ".join(_fact(name, paths) for name, paths in risks.items())
-    return f"{facts}. {action} the container would lose this data, so nothing was changed. {_remedy(list(risks))}"
+    remedy = _remedy([services[name] for name in risks])
+    return f"{facts}. {action} the container would lose this data, so nothing was changed. {remedy}"
 
 
-def warning(name: str, paths: Sequence[str]) -> str:
+def warning(service: Service, paths: Sequence[str]) -> str:
     """Explain why a container was left as it is."""
-    return f"{_fact(name, paths)}. This data is lost when the container exits or its pod is deleted. {_remedy([name])}"
+    fact = _fact(service_of(service.workload), paths)
+    return f"{fact}. This data is lost when the container exits or its pod is deleted. {_remedy([service])}"
 
 
 def _fact(name: str, paths: Sequence[str]) -> str:
     return f"service {name} keeps {', '.join(paths)} inside its container, which has no volume for it"
 
 
-def _remedy(names: Sequence[str]) -> str:
-    stop = shell_command("steer compose stop --discard-data {}", names)
+def _remedy(services: Sequence[Service]) -> str:
+    stop = services[0].command("stop --discard-data {}", [service_of(service.workload) for service in services])
     return (
         f"Save the data (a dump through `steer compose exec`, or `steer compose cp`), run `{stop}` and "
         "`steer compose up`, and restore the data. The new container keeps it in a volume"

@@ -137,7 +137,7 @@ class Up:
         }
         risks = await _unsaved.at_risk(self._target.client, others)
         for name, paths in risks.items():
-            say(f"Warning: {_unsaved.warning(name, paths)}")
+            say(f"Warning: {_unsaved.warning(others[name], paths)}")
         # Only the file says where the containers of 0.2.0 have data.
         unknown = [name for name, service in others.items() if _states.config_hash(service.workload) is None]
         names = [name for name in self._unrecorded if name not in (*risks, *unknown, *self._leaving)]

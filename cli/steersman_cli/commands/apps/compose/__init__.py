@@ -38,7 +38,7 @@ SUBSTITUTES: Final = {
     "attach": "`steer attach -n PROJECT deployment/SERVICE`",
     "create": "`steer compose up --detach`, which also starts the services",
     "events": "`steer events -n PROJECT`",
-    "images": "`steer compose releases -o yaml`, or `steer image list`",
+    "images": "`steer compose releases -o yaml`, or `steer image list -n PROJECT`",
     "kill": "`steer compose stop --timeout 0`, or `steer compose exec SERVICE kill -s SIGNAL 1` for another signal",
     "pause": "`steer compose stop`",
     "push": "`steer compose build`, which stores the images in the cluster",

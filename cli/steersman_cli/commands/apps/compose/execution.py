@@ -30,7 +30,6 @@ from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_warnings
 from steersman_cli.framework.terminal import run_stream
 from steersman_common.pods.containeroptions import valid_options_of
-from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
 
 _VOLUME: Final = re.compile(r"(?:(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):)?(?P<target>/[^:]*)(?::(?P<mode>[\w,]+))?")
@@ -92,8 +91,8 @@ def exec_(invocation: Invocation, /, service: str, command: tuple[str, ...], **f
     async def work(client: AsyncClient) -> int:
         pod = (await invocation.running(client, service, flags["index"]))[0].pod
         if flags["user"] not in (None, _user_of(pod)):
-            switch = shell_command("steer compose exec {} su {} -c COMMAND", service, flags["user"])
-            run = shell_command("steer compose run --rm --user {} {} ...", flags["user"], service)
+            switch = invocation.command("exec {} su {} -c COMMAND", service, flags["user"])
+            run = invocation.command("run --rm --user {} {} ...", flags["user"], service)
             raise click.ClickException(
                 f"--user is not supported: a command runs as its container's user. If that is root, use `{switch}`. "
                 f"`{run}` starts another container, which shares only the volumes"

@@ -72,7 +72,7 @@ def converted(
     for name in sorted(kept.intersection(services) - volumes.keys()):
         paths = invocation.run(lambda client, old=existing[name]: _unsaved.volumes_inside(client, old))  # type: ignore[misc]
         if paths:
-            print_warnings([_unsaved.warning(name, paths)])
+            print_warnings([_unsaved.warning(existing[name], paths)])
         elif _unsaved.running_pods(existing[name]):
             volumes[name] = []
     if unknown:

@@ -20,6 +20,7 @@ from steersman.errors import ApiError
 from steersman_cli.compose.conversion._claims import PROJECT, object_name
 from steersman_cli.compose.loading import naming
 from steersman_cli.compose.releases import _states
+from steersman_cli.compose.releases._advice import compose_command
 from steersman_cli.framework.session import R, Session
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
@@ -104,6 +105,10 @@ class Selection:
             f"there, or start a separate copy in your own namespace with `{shell_command('steer -n {} compose up', own)}`"
         )
 
+    def command(self, template: str, *values: object) -> str:
+        """Return a Compose command for this project."""
+        return compose_command(self.project_name, self.namespace, template, *values)
+
     def read(self, work: Callable[[Reads], Awaitable[R]]) -> R:
         """Run `work` with a client that only reads, for the project's namespace."""
         self.session.namespace = self.namespace
@@ -135,8 +140,8 @@ class Selection:
     async def absence(self, client: Reads, name: str, service: _states.Service | None) -> str:
         """Say why a service has no running container, and what to do."""
         if service is None:
-            return f"service {name} is not running in namespace {self.namespace}: start it with `steer compose up`"
-        start = shell_command("steer compose start {}", name)
+            return f"service {name} is not running in namespace {self.namespace}: start it with `{self.command('up')}`"
+        start = service.command("start {}", name)
         if await _states.asleep(client, self.namespace, [service]):
             return f"service {name} is asleep: a request wakes it, and so does `{start}`"
         why = shell_command("steer why -n {} {}/{}", self.namespace, service.workload["kind"].lower(), service.name)

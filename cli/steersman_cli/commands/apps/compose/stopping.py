@@ -10,6 +10,7 @@ from steersman.client import AsyncClient
 from steersman_cli.commands.apps.compose.invocation import Invocation
 from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.releases import _unsaved
+from steersman_cli.compose.releases._states import Service
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import WHOLE_SECONDS
 
@@ -34,8 +35,10 @@ async def stop_services(
 
     Raises click.ClickException if a container has the only copy of the files in a VOLUME, unless `discard_data`.
     """
-    if not discard_data and (risks := await _at_risk(invocation, client, names)):
-        raise click.ClickException(_unsaved.refusal(risks, "Stopping"))
+    if not discard_data:
+        existing = await _existing(invocation, client, names)
+        if risks := await _unsaved.at_risk(client, existing):
+            raise click.ClickException(_unsaved.refusal(existing, risks, "Stopping"))
     stopped = await invocation.remover(client).stop(names, invocation.project, timeout, restarting=restarting)
     if deleted := [
         name
@@ -53,9 +56,9 @@ async def stop_services(
     return sorted(stopped)
 
 
-async def _at_risk(invocation: Invocation, client: AsyncClient, names: Collection[str]) -> dict[str, list[str]]:
+async def _existing(invocation: Invocation, client: AsyncClient, names: Collection[str]) -> dict[str, Service]:
     existing = await invocation.remover(client).services()
-    return await _unsaved.at_risk(client, {name: service for name, service in existing.items() if name in names})
+    return {name: service for name, service in existing.items() if name in names}
 
 
 @click.command()
@@ -116,7 +119,8 @@ def down(
             )
             print_warnings([f"{', '.join(remaining)} not removed: {hint}"])
         if not volumes:
-            for name, paths in (await _at_risk(invocation, client, names)).items():
+            risks = await _unsaved.at_risk(client, await _existing(invocation, client, names))
+            for name, paths in risks.items():
                 print_warnings([f"service {name} has no volume for {', '.join(paths)}, so these files are deleted"])
         return await remover.down(names, project, volumes=volumes, whole=not services, grace=timeout)
 
