@@ -33,9 +33,9 @@ def test_unsaved_images_come_from_an_older_backup_unless_the_user_named_the_back
 @pytest.mark.parametrize("holder", ["an older backup", "the cluster"])
 def test_an_unsaved_digest_is_found_elsewhere(holder: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(images, "_load", lambda _, __, needed, ___: list(needed))
-    monkeypatch.setattr(images, "_has", lambda _, name: holder == "the cluster" and bool(name.digest))
+    registry = Mock(list=list, has_image=lambda name: holder == "the cluster" and bool(name.digest))
     saved = [f"docker.io/library/web:sha256-{'a' * 64}"] if holder == "an older backup" else []
     old = Mock(manifest=Manifest("old", "prod", "", "", image_names=saved))
     manifest = Manifest("new", "prod", "", "", failed=[Omission(f"image web:1@sha256:{'a' * 64}", "")])
     backup = Mock(manifest=manifest, is_default=True, older=lambda _file: [old])
-    assert list(images.restore(Mock(list=list), backup, lambda image: image, Mock())) == saved
+    assert list(images.restore(registry, backup, lambda image: image, Mock())) == saved
