@@ -150,7 +150,8 @@ def build(
         "architecture": architecture,
         "os": "linux",
         "config": {name: value for name, value in run.items() if value},
-        "history": [{"created_by": "steersman"} for _ in layers],  # build tools expect one entry per layer
+        # Build tools expect one entry per layer. Buildah caches no step on a base whose entries lack a time.
+        "history": [{"created": "1970-01-01T00:00:00Z", "created_by": "steersman"} for _ in layers],
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(a).hexdigest()}" for a in archives]},
     }
     config_blob = Blob(CONFIG_TYPE, _json(config))
