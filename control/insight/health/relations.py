@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from control.insight.health.cluster import Cluster
+from control.insight.health.labelindex import LabelIndex
 from control.insight.ref import Ref
 from steersman.selectors import from_labels
 from steersman.types import Job, KubeObject, Pod, ReplicaSet, Service
@@ -42,6 +43,15 @@ def selected_pods(service: Service, cluster: Cluster) -> list[Pod]:
     """Return the pods that a Service's selector matches, without those that have finished or are terminating."""
     selected = cluster.objects.list(Pod, service.namespace, from_labels(service.spec.selector))
     return [pod for pod in selected if not pod.finished and not pod.deleting]
+
+
+def services_of(pod: Pod, cluster: Cluster) -> list[Service]:
+    """Return the Services that select a pod."""
+    return cluster.shared(_by_selector, pod.namespace).within(pod.metadata.labels)
+
+
+def _by_selector(namespace: str, cluster: Cluster) -> LabelIndex[Service]:
+    return LabelIndex((service.spec.selector, service) for service in cluster.objects.list(Service, namespace))
 
 
 def endpoints(service: Service, cluster: Cluster) -> list[Pod]:

@@ -8,6 +8,7 @@ from typing import Final
 
 from control.insight.health import conventions, demand, loadbalancers, nodes, policies
 from control.insight.health.cluster import Cluster
+from control.insight.health.labelindex import LabelIndex
 from control.insight.health.pods import of_pod
 from control.insight.health.relations import endpoints, selected_pods
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, worst, wrong
@@ -148,15 +149,18 @@ def _without_backends(of_pods: Health, message: str) -> Health:
 
 def _workload(service: Service, cluster: Cluster) -> Deployment | StatefulSet | DaemonSet | None:
     """Return a workload whose pods the Service would select. One that is asleep comes first, because it can start."""
-    selector = from_labels(service.spec.selector)
-    workloads: list[Deployment | StatefulSet | DaemonSet] = [
-        *cluster.objects.list(Deployment, service.namespace),
-        *cluster.objects.list(StatefulSet, service.namespace),
-        *cluster.objects.list(DaemonSet, service.namespace),
-    ]
-    selected = [workload for workload in workloads if selector.matches(workload.spec.template.metadata.labels)]
+    selected = cluster.shared(_by_pod_labels, service.namespace).with_all(service.spec.selector)
     asleep = [workload for workload in selected if _is_asleep(workload, cluster)]
     return next(iter(asleep or selected), None)
+
+
+def _by_pod_labels(namespace: str, cluster: Cluster) -> LabelIndex[Deployment | StatefulSet | DaemonSet]:
+    workloads: list[Deployment | StatefulSet | DaemonSet] = [
+        *cluster.objects.list(Deployment, namespace),
+        *cluster.objects.list(StatefulSet, namespace),
+        *cluster.objects.list(DaemonSet, namespace),
+    ]
+    return LabelIndex((workload.spec.template.metadata.labels, workload) for workload in workloads)
 
 
 def _is_asleep(workload: Deployment | StatefulSet | DaemonSet, cluster: Cluster) -> bool:

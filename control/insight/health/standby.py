@@ -9,12 +9,11 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from control.insight.health.cluster import Cluster
-from control.insight.health.relations import workload_of
+from control.insight.health.relations import services_of, workload_of
 from steersman.selectors import Selector, from_labels
 from steersman.types import Pod, Service
 from steersman.types.meta import OwnerReference, PartialObject
 from steersman_common.annotations import EXPECTED_UNREADY
-from steersman_common.network.serviceselector import selects
 from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
 Template = tuple[OwnerReference | None, str | None]  # a pod's controller, and the hash of its revision
@@ -50,16 +49,13 @@ def is_standby(pod: Pod, cluster: Cluster) -> bool:
     """Whether a pod may fail its readiness probe. The annotation does not excuse a Service that is down."""
     if not is_declared(pod, cluster):
         return False
-    has_service = any(selects(service, pod) for service in cluster.objects.list(Service, pod.namespace))
-    return not has_service or active_peer(pod, cluster) is not None
+    return not services_of(pod, cluster) or active_peer(pod, cluster) is not None
 
 
 def active_peer(pod: Pod, cluster: Cluster) -> Peer | None:
     """Return a pod that answers for one of this pod's Services. An older version does not count: that is a rollout."""
     peers = []
-    for service in cluster.objects.list(Service, pod.namespace):
-        if not selects(service, pod):
-            continue
+    for service in services_of(pod, cluster):
         ready = cluster.shared(_ready_by_template, pod.namespace, from_labels(service.spec.selector))
         if pod.metadata.controller and (twin := ready.get(_template_of(pod))):
             return Peer(service, twin)

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 import msgspec
 
 from control.insight import health
+from control.insight.health.labelindex import LabelIndex
 from control.insight.health.parts import inventory
 from control.insight.ref import Ref
 from control.insight.why.clues import composevariables
@@ -291,11 +292,18 @@ def neighbours(view: View, origin: Key) -> list[Key]:
 
 def _backends(view: View, namespace: str, selector: dict[str, str]) -> list[Key]:
     """Return the workloads whose pods match most of a selector, because a fault may be in one of the labels."""
+    if selector and (exact := _by_pod_labels(view, namespace).with_all(selector)):
+        return exact
     matches = {
         workload: len(selector.items() & labels.items()) for workload, labels in pod_labels(view, namespace).items()
     }
     best = max((1, *matches.values()))
     return [workload for workload, count in matches.items() if count == best]
+
+
+@per_view
+def _by_pod_labels(view: View, namespace: str) -> LabelIndex[Key]:
+    return LabelIndex((labels, workload) for workload, labels in pod_labels(view, namespace).items())
 
 
 @per_view

@@ -98,6 +98,7 @@ class View:
         self._registry = registry
         self._values: dict[str, KeyValue | None] = {}
         self._pages: dict[tuple[str, str, str], Sequence[KeyValue]] = {}
+        self._label_keys: dict[tuple[str, str, str], Sequence[str] | None] = {}
         self._events: dict[str, dict[str, list[Event]]] = {}  # by namespace and UID; replaces a missing index
         self._lists: dict[tuple[type[KubeObject], str, Selector | None], Sequence[KubeObject]] = {}
 
@@ -154,16 +155,21 @@ class View:
             return []
         keys: Sequence[str] | None = None
         if selector is not None and (equal := selector.equalities()):
-            key, value = next(iter(equal.items()))
-            keys = self._tracked_read(
-                resource, lambda: self._source.keys(resource, namespace, "label", f"{key}={value}"), ()
-            )
+            indexed = [self._labelled(resource, namespace, f"{key}={value}") for key, value in equal.items()]
+            keys = min((each for each in indexed if each is not None), key=len, default=None)
         objects: Sequence[Any]
         if selector is not None and keys is None:
             objects = self.list(kind, namespace)
         else:
             objects = [_decoded(kind, kv) for kv in self._load_all(resource, namespace, keys)]
         return objects if selector is None else [obj for obj in objects if selector.matches(_labels(obj))]
+
+    def _labelled(self, resource: Resource, namespace: str, label: str) -> Sequence[str] | None:
+        """Return the keys of the objects with a label, or None without an index."""
+        if (lookup := (resource.qualified, namespace, label)) not in self._label_keys:
+            read = partial(self._source.keys, resource, namespace, "label", label)
+            self._label_keys[lookup] = self._tracked_read(resource, read, ())
+        return self._label_keys[lookup]
 
     def search_kind(self, resource: Resource, namespace: str, markers: Sequence[bytes]) -> Iterator[Document]:
         """Yield the objects whose JSON contains a marker, without decoding the others. A forbidden kind is not recorded."""

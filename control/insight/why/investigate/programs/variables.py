@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import composevariables, errors, spelling
+from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import Explanation, Field, label
 from control.insight.why.fixes import Fix
 from control.insight.why.investigate.programs.failure import Failure
@@ -18,6 +19,7 @@ from steersman_common.pods.references import Reference, environment_references
 
 UNSET: Final = ("not set", "unset", "be set", "missing", "required", "unbound", "keyerror", "undefined", "not found")
 _NAME: Final = re.compile(r"\b[A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,60}\b")
+_LINK_URL: Final = re.compile(r"tcp://[\d.]{7,15}:")
 _REFERENCE: Final = re.compile(r"\$(?:\((\w{1,99})\)|\{(\w{1,99})\}|([A-Z]\w{1,99}))")
 
 
@@ -38,17 +40,28 @@ def explain(failure: Failure) -> Explanation | None:
     return _service_link(failure) or _unexpanded(failure) or _unset(failure)
 
 
+@per_view
+def _links(view: View, namespace: str) -> dict[str, tuple[str, Service]]:
+    """Return each Service with the variable that it adds to pods, by that variable and by the start of its value."""
+    links = {}
+    for service in view.list(Service, namespace):
+        if not service.headless:
+            name = f"{service.name.upper().replace('-', '_')}_PORT"
+            links[name] = links[f"tcp://{service.spec.cluster_ip}:"] = name, service
+    return links
+
+
 def _service_link(failure: Failure) -> Explanation | None:
     """Explain an error that has the name or the value of a variable that a Service has added to the pod."""
     pod = failure.pod
     if not pod.spec.enable_service_links or failure.says("refused", "timeout", "timed out", "unreachable"):
         return None
     defined = {variable.name for variable in _variables(failure)}
-    for service in failure.view.list(Service, pod.namespace):
-        name = f"{service.name.upper().replace('-', '_')}_PORT"
-        is_quoted = f"tcp://{service.spec.cluster_ip}:" in failure.line
-        is_named = name in errors.words(failure.line) and not failure.says(*UNSET)
-        if (is_quoted or is_named) and not service.headless and name not in defined:
+    names = () if failure.says(*UNSET) else errors.words(failure.line)
+    links = _links(failure.view, pod.namespace)
+    mentioned = dict(links[text] for text in (*names, *_LINK_URL.findall(failure.line)) if text in links)
+    for name, service in sorted(mentioned.items()):
+        if name not in defined:
             cause = Cause(
                 "service-link-variable",
                 "{object} adds the variable {variable} with its URL, which the program takes for its own",

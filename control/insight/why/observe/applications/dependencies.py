@@ -16,7 +16,7 @@ from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import errors, graph, mentions
 from control.insight.why.clues.entries import Level, entries
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import Explanation, Field, Grade, context, listed, note, wrong
 from control.insight.why.fixes import in_namespace
 from control.insight.why.observe.access import permissions
@@ -61,7 +61,7 @@ def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
     if (awaited := _AWAITED.search(error)) and (fault := hostnames.unpublished(view, pod, awaited["host"])):
         yield fault
     # Of the Services that exist, only a headless one loses its name together with its pods.
-    headless = {entry.name for entry in view.list(Service, pod.namespace) if entry.headless}
+    headless = _headless_names(view, pod.namespace)
     if not headless.isdisjoint(host.split(".")) if host else _CONNECTION.search(prose(error)):
         named = addressed(view, pod, error)
         mentioned = {*named, *dict(graph.services_in(view, pod.namespace, error))}
@@ -276,3 +276,8 @@ def _is_mistaken(view: View, pod: Pod, host: str) -> bool:
     """Whether the cluster shows why a name that is meant for a Service does not resolve."""
     fault = hostnames.unresolved(view, pod, host)
     return fault is not None and fault.cause.code not in AWAITED_PEERS and hostnames.means_service(view, pod, host)
+
+
+@per_view
+def _headless_names(view: View, namespace: str) -> set[str]:
+    return {service.name for service in view.list(Service, namespace) if service.headless}

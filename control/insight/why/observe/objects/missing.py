@@ -9,7 +9,7 @@ from typing import Final
 
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph, spelling
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import Explanation, Field, listed, waiting, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.observe.objects.configuration import entries
@@ -111,8 +111,12 @@ def _similar(view: View, key: graph.Key) -> list[str]:
 
 
 def _alternatives(view: View, key: graph.Key) -> list[str]:
-    existing = [] if view.writes(*key) else view.list(key.kind, key.namespace)  # if it existed, its name is right
-    return [obj["metadata"]["name"] for obj in existing]
+    return [] if view.writes(*key) else _existing_names(view, key.kind, key.namespace)  # if it existed, its name is right
+
+
+@per_view
+def _existing_names(view: View, kind: str, namespace: str) -> list[str]:
+    return [obj["metadata"]["name"] for obj in view.list(kind, namespace)]
 
 
 def meant(view: View, key: graph.Key) -> str:

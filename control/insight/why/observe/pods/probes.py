@@ -8,18 +8,18 @@ from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from control.insight.health.containers import allowed_s
+from control.insight.health.relations import services_of
 from control.insight.why.cause import Cause, with_quote
 from control.insight.why.clues import composevariables, spelling
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Field, presumed, symptom, wrong
 from control.insight.why.fixes import Fix, advise_log
 from control.insight.why.observe.pods import listeners, probefixes
 from control.insight.why.observe.pods.probefixes import handler_of, port_of, probe_of
 from control.insight.why.wording import shortened
 from steersman.answers import Finding, LogReference
-from steersman.types import Event, Pod, Service
+from steersman.types import Event, Pod
 from steersman.types.core import Container, Probe
-from steersman_common.network.serviceselector import selects
 from steersman_common.network.virtualaddresses import without_placeholder
 from steersman_common.nodes.inspections import Sockets
 
@@ -366,8 +366,7 @@ class FailingProbe:
 
     def _expected_ports(self) -> set[int]:
         """The ports that the container declares, and that Services send traffic to."""
-        in_namespace = map(without_placeholder, self.view.list(Service, self.pod.namespace))
-        services = (entry for entry in in_namespace if selects(entry, self.pod))
+        services = map(without_placeholder, services_of(self.pod, cluster_of(self.view)))
         targets = {listeners.target_port(self.pod, port) for service in services for port in service.spec.ports}
         return {port.container_port for port in self.container.ports} | targets - {0}
 

@@ -13,9 +13,10 @@ from control.controllers.framework.ownerreferences import controlled_by
 from control.controllers.workloads import daemonset, daemonset_nodes, deployment, statefulset
 from control.controllers.workloads.statefulset_pods import is_claim_of
 from control.controllers.workloads.waits import Wait
+from control.insight.health.relations import controlled
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Field, Grade, context, listed, note, several, waiting
 from control.insight.why.fixes import advise, fix_spec
 from control.insight.why.observe.objects import deletion
@@ -49,7 +50,7 @@ def wait_of(view: View, workload: KubeObject) -> Wait | None:
 
 
 def _owned(view: View, kind: type[K], owner: KubeObject) -> tuple[K, ...]:
-    return tuple(obj for obj in view.list(kind, owner.namespace) if controlled_by(obj, owner))
+    return tuple(controlled(kind, owner, cluster_of(view)))
 
 
 def explain(view: View, workload: KubeObject, wait: Wait, members: Sequence[Pod], state: str) -> Explanation:
