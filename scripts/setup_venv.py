@@ -132,7 +132,7 @@ def install_with_uv(pip: list[str], build_requirements: list[str], generator: li
     settings = pip_settings(pip)
     if "no-index" in settings:  # packages come from a local directory, which only pip knows
         return False
-    environment = {"UV_NATIVE_TLS": "1", **os.environ}  # trust the system's CAs, as Debian's and Fedora's pip do
+    environment = {"UV_SYSTEM_CERTS": "1", **os.environ}  # trust the system's CAs, as Debian's and Fedora's pip do
     environment |= {name: settings[key] for key, name in UV_SETTINGS.items() if key in settings}
     uv = VENV / "bin" / "uv"
     install = [str(uv), "pip", "install", "--quiet", "--python", str(PYTHON)]

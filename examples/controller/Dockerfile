@@ -1,4 +1,4 @@
-FROM python:3.13-slim
+FROM python:3.15-slim
 COPY steersman-*.whl website.py /app/
 RUN pip install --no-cache-dir /app/*.whl
 CMD ["python", "/app/website.py"]

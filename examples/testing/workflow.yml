@@ -6,7 +6,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
-        with: {python-version: "3.13"}
+        with: {python-version: "3.15"}
       - run: pip install STEERSMAN pytest .
       - name: Test on simulated nodes
         run: pytest

@@ -12,7 +12,7 @@ from tests.support.claims import Claim, own_name
 from tests.support.ports import free_ports
 
 # Many container images set the first variable. The second makes uv trust the system's CAs, as pip does.
-ENVIRONMENT = os.environ | {"PYTHONDONTWRITEBYTECODE": "1", "UV_NATIVE_TLS": "1"}
+ENVIRONMENT = os.environ | {"PYTHONDONTWRITEBYTECODE": "1", "UV_SYSTEM_CERTS": "1"}
 
 
 def run(*command: str | Path, cwd: Path = Path("/"), **variables: str) -> str:

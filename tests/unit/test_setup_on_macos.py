@@ -25,6 +25,7 @@ def test_setup_gives_advice_and_installs_nothing(architecture: str, advice: str,
     (tmp_path / "scripts").mkdir()
     for name in ("setup", "privileges.sh"):
         shutil.copy(ROOT / "scripts" / name, tmp_path / "scripts")
+    shutil.copy(ROOT / ".python-version", tmp_path)
     command = ["bash", "-c", f"unset STEERSMAN_PYTHON; architecture={architecture}{MAC}", "scripts/setup"]
 
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)

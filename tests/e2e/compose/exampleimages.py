@@ -71,7 +71,7 @@ def stand_ins() -> dict[str, BuiltImage]:
         images = {
             "nginx:1.28-alpine": _nginx(debian),
             "postgres:17-alpine": _postgres(),
-            "python:3.13-alpine": _python(),
+            "python:3.15-alpine": _python(),
             "redis:7-alpine": _redis(debian),
         }
         write_atomically(kept, pickle.dumps(images))

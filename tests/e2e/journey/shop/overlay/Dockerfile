@@ -1,3 +1,3 @@
 # Each instruction costs a layer, so the settings are in the Compose file.
-FROM python:3.13-alpine
+FROM python:3.15-alpine
 COPY shop /app/shop
