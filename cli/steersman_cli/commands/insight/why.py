@@ -152,10 +152,11 @@ def why(
         return [(answer, await last_lines(api, answer.object.namespace, answer.log) if has_log and answer.log else [])]
 
     answers = session.run(work)
+    is_refused = not (what or files) and "pods" in answers[0][0].hidden and "pods" not in answers[0][0].looked_at
     if output in DATA_FORMATS:
         documents: Any = [answer.to_dict() for answer, _ in answers]
         print_data(output, documents if files else documents[0])
-        return 0
+        return int(is_refused)
     if fix:
         _fix(session, answers[0][0], yes=yes)
         if wait:
@@ -163,7 +164,7 @@ def why(
         return 0
     for answer, lines in answers:
         print_answer(answer, lines)
-    return 0
+    return int(is_refused)
 
 
 def _list_records(session: Session, since: str, output: str) -> None:
@@ -359,7 +360,7 @@ def print_answer(answer: Answer, lines: Sequence[str]) -> None:
     now = parse_time(answer.time) if answer.time else SystemClock().now()  # with --at, a time in the past
     for line in tree(findings, now, shutil.get_terminal_size((WIDTH, 0)).columns):
         print_line(line)
-    if answer.state == "unknown":
+    if answer.state == "unknown" and answer.looked_at:
         more = len(answer.looked_at) - MAX_CHECKED
         rest = f" and {more} more (-o yaml lists all)" if more > 0 else ""
         click.echo(f"checked: {', '.join(answer.looked_at[:MAX_CHECKED])}{rest}")

@@ -150,7 +150,10 @@ def answer(
     elif namespace and view.is_missing(Namespace, "", namespace):
         sentence = f"Namespace {namespace} does not exist"
         state = "unknown"
-    elif result.skipped or result.without_replies or "pods" not in view.looked_at:
+    elif "pods" not in view.looked_at:
+        sentence = f"You may not list the pods in {scope}, so its problems are unknown"
+        state = "unknown"
+    elif result.skipped or result.without_replies:
         state = "unknown"
     else:
         state = "waiting" if ordered else "fine"

@@ -111,7 +111,8 @@ def _similar(view: View, key: graph.Key) -> list[str]:
 
 
 def _alternatives(view: View, key: graph.Key) -> list[str]:
-    return [] if view.writes(*key) else _existing_names(view, key.kind, key.namespace)  # if it existed, its name is right
+    has_existed = view.writes(*key)  # so its name is right
+    return [] if has_existed else _existing_names(view, key.kind, key.namespace)
 
 
 @per_view

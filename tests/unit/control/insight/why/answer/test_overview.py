@@ -69,6 +69,7 @@ def test_an_incomplete_check_does_not_say_that_all_is_well() -> None:
     answer = overview.answer(world.view(), "", lambda: False)
     assert answer.state == "unknown"
     assert "pods" in answer.hidden
+    assert answer.answer.startswith("You may not list the pods in")
     world = broken()
     world.put("{apiVersion: v1, kind: Namespace, metadata: {name: other}}")
     assert overview.answer(world.view(), "other", lambda: False).state == "fine"
