@@ -61,7 +61,7 @@ async def test_stop_warns_a_user_who_may_not_change_the_autoscaler_status(world)
 async def test_rollback_does_not_stop_a_service_that_was_asleep(world):
     """The autoscaler has seen the new release run, so it would take zero replicas for a stop by hand."""
     shop = await sleeping(world)
-    with pytest.raises(StartError, match="runs its previous release again"):
+    with pytest.raises(StartError, match="is back at release 1"):
         await shop.up(1, "crash")
     assert await shop.release() == release(0)
 
@@ -70,6 +70,6 @@ async def test_rollback_does_not_stop_a_service_that_was_asleep(world):
 async def test_rollback_stops_a_service_that_was_stopped_while_asleep(world):
     shop = await sleeping(world)
     await shop.remover.stop(["web"], None)
-    with pytest.raises(StartError, match="is stopped, with its previous release"):
+    with pytest.raises(StartError, match="is stopped, with release 1"):
         await shop.up(1, "crash")
     assert not await shop.pods()

@@ -63,7 +63,7 @@ async def test_a_wait_timeout_of_zero_means_no_limit(world, command):
     timeout_s = command.make_context("up", ["--wait-timeout", "0"]).params["wait_timeout"]
     shop = Shop(world)
     await shop.up(1, timeout_s=timeout_s)
-    with pytest.raises(StartError, match="runs its previous release again"):
+    with pytest.raises(StartError, match="is back at release 1"):
         await shop.up(2, "crash", timeout_s=timeout_s)
 
 

@@ -94,7 +94,7 @@ async def test_a_service_that_was_stopped_is_not_said_to_run_again(world):
     releases = Releases(world)
     await releases.up(web=service(1))
     await releases.remover.stop(["web"], None)
-    assert "is stopped, with its previous release" in await releases.refused(web=service("crash"))
+    assert "is stopped, with release 1" in await releases.refused(web=service("crash"))
     assert await releases.versions() == []
 
 
@@ -123,7 +123,7 @@ async def test_a_rollback_restores_the_number_of_replicas(world):
     """https://github.com/moby/moby/issues/35312"""
     releases = Releases(world)
     await releases.up(web=service(1, deploy={"replicas": 3}))
-    assert "runs its previous release again" in await releases.refused(web=service("crash"))
+    assert "is back at release 1" in await releases.refused(web=service("crash"))
     assert await releases.versions() == ["1", "1", "1"]
 
 

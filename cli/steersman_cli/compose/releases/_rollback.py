@@ -154,8 +154,8 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
 
     lines = []
     for name in started:
-        state = "is stopped, with its previous release" if name in scope.stopped else "runs its previous release again"
-        lines.append(f"Service {name} {state}")
+        state = "is stopped, with" if name in scope.stopped else "is back at"
+        lines.append(f"Service {name} {state} release {source.number}")
     lines += [f"Service {name} was not rolled back, because {reason}" for name, reason in spared.items()]
     if spared:
         lines.append(f"To take back every service, run `{command(target, '--all', str(source.number))}`")

@@ -116,7 +116,9 @@ class Workloads:
             return Outcome("started", is_renewed=True, outdated=outdated)
         if stored["spec"].get("replicas") != replicas:
             return Outcome(f"scaled to {stored['spec']['replicas']}")
-        return Outcome("is up to date", has_written=stored["spec"] != old.workload["spec"])
+        if stored["spec"] != old.workload["spec"]:
+            return Outcome("has new settings, and keeps its containers")
+        return Outcome("is up to date", has_written=False)
 
     async def _is_autoscaled(self, service: Service) -> bool:
         if self._autoscaled is None:
