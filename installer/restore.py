@@ -34,6 +34,7 @@ from installer.settings import Settings, address_plan
 from installer.setup import Options, Plan
 from installer.units import AGENT, MEMBER
 from steersman import Client, snapshots
+from steersman._files import memfd_create
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.config import ClusterConfig
@@ -123,7 +124,7 @@ def _unpacked(host: Host, backup: Backup) -> Iterator[tuple[Host, Path]]:
         for name, content in backup.files.items():
             if Path(name).parent == Path(catalog.PKI):
                 (layout.pki / Path(name).name).write_bytes(content)
-        with os.fdopen(os.memfd_create(catalog.STATE), "wb") as snapshot:
+        with os.fdopen(memfd_create(catalog.STATE), "wb") as snapshot:
             snapshot.write(backup.files[catalog.STATE])
             snapshot.flush()
             yield Host(layout), Path(f"/proc/self/fd/{snapshot.fileno()}")

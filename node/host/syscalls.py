@@ -1,7 +1,7 @@
 """System calls that Linux has but some builds of Python lack.
 
-conda's and uv's Pythons are compiled against old C libraries and kernel headers, so they have no `os.memfd_create`,
-`os.pidfd_open` or `signal.pidfd_send_signal`. No build has the others.
+conda's and uv's Pythons are compiled against old C libraries and kernel headers, so they have no `os.pidfd_open`
+or `signal.pidfd_send_signal`. No build has the others.
 These functions call the running system's C library instead.
 """
 
@@ -11,7 +11,6 @@ import ctypes
 import os
 from typing import Final
 
-MFD_CLOEXEC: Final = 1
 SYS_PIDFD_SEND_SIGNAL: Final = 424  # both system call numbers are the same on x86-64 and arm64
 SYS_PIDFD_OPEN: Final = 434
 SYNC_FILE_RANGE_WRITE_AND_WAIT: Final = 7
@@ -25,11 +24,6 @@ def _checked(result: int) -> int:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
     return result
-
-
-def memfd_create(name: str) -> int:
-    """Create a file that exists only in memory, and return its descriptor. Raises OSError."""
-    return _checked(_libc.memfd_create(name.encode(), MFD_CLOEXEC))
 
 
 def pidfd_open(pid: int) -> int:

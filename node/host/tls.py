@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import ssl
 
-from node.host import syscalls
+from steersman._files import memfd_create
 
 
 def load_key_pair(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
     """Load a PEM certificate and key through an in-memory file, so that the key never reaches a disk."""
-    file = syscalls.memfd_create("identity")
+    file = memfd_create("identity")
     try:
         os.write(file, certificate + b"\n" + key)
         context.load_cert_chain(f"/proc/self/fd/{file}")

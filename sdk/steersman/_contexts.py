@@ -10,6 +10,7 @@ import atexit
 import base64
 import json
 import os
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import quote, urlsplit
 
+from steersman._files import memfd_create
 from steersman._tokens import ExecPlugin, IdToken, LoginError, TokenFile, TokenSource
 from steersman.document import Document
 
@@ -250,8 +252,8 @@ def is_embedded(path: Path) -> bool:
 @cache
 def _in_memory(content: bytes) -> Path:
     """A file that lasts as long as this process. Python's ssl module loads keys only from files."""
-    if hasattr(os, "memfd_create"):
-        descriptor = os.memfd_create("kubeconfig")
+    if sys.platform == "linux":
+        descriptor = memfd_create("kubeconfig")
         os.write(descriptor, content)
         return _DESCRIPTORS / str(descriptor)
     import shutil  # noqa: PLC0415 - slow to import, and Linux needs neither

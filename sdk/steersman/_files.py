@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 _CREATE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
+_MFD_CLOEXEC = 1
 _ZEROS = 1 << 20  # bytes per write, where space must be reserved by writing
 
 
@@ -110,3 +111,16 @@ def reserve(descriptor: int, size: int) -> None:
     end = os.lseek(descriptor, 0, os.SEEK_END)
     while end < size:
         end += os.write(descriptor, bytes(min(_ZEROS, size - end)))
+
+
+def memfd_create(name: str) -> int:
+    """Create a file that exists only in memory, and return its descriptor. Linux only. Raises OSError.
+
+    conda's and uv's Pythons are compiled against old C libraries, so they have no `os.memfd_create`.
+    """
+    import ctypes  # noqa: PLC0415 - most commands do without it
+
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), _MFD_CLOEXEC)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from steersman._files import memfd_create
 from steersman_cli.packages.charts import ChartError
 
 NO_CLUSTER: Final = "current-context: no cluster is configured for steer"  # an empty file would select Helm's defaults
@@ -109,8 +110,8 @@ class HelmProcess:
 @contextmanager
 def private_file(content: str) -> Iterator[str]:
     """Yield a path for child processes. On Linux the file is in memory, so even SIGKILL leaves no credentials behind."""
-    if hasattr(os, "memfd_create"):
-        with os.fdopen(os.memfd_create("helm"), "wb", buffering=0) as file:
+    if sys.platform == "linux":
+        with os.fdopen(memfd_create("helm"), "wb", buffering=0) as file:
             # Resolve "self" to our PID, because a Helm plug-in may close its inherited files.
             path = Path("/proc/self/fd").resolve() / str(file.fileno())
             path.chmod(0o600)

@@ -14,6 +14,7 @@ from typing import IO, Final
 from node.volumes.files import speciallinks
 from node.volumes.files.longpaths import LongPaths
 from node.volumes.files.setgid import SetgidBits
+from steersman._files import memfd_create
 from steersman._streamframes import FRAME_BYTES, enlarge_pipe
 from steersman_common.volumes import archives
 
@@ -35,7 +36,7 @@ def packing(
     """
     command = archives.create_command(source, block=block) if names is None else archives.create_listed_command(source)
     inodes = {} if block else speciallinks.find(source)
-    with os.fdopen(os.memfd_create("names"), "w+b") as name_list:
+    with os.fdopen(memfd_create("names"), "w+b") as name_list:
         name_list.writelines(name + b"\0" for name in names or ())
         name_list.seek(0)
         with _tar(command, changed, name_list) as (_, output):

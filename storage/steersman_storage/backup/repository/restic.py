@@ -27,6 +27,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, Any, Final, TypeVar
 
+from steersman._files import memfd_create
 from steersman._streamframes import enlarge_pipe
 from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
 from steersman_storage.backup.repository import damage, ownership, rawfiles, runs, snapshotlist
@@ -546,7 +547,7 @@ def _takes_lock(arguments: Sequence[str]) -> bool:
 
 def _anonymous_file() -> IO[bytes]:
     """A file that a child process can inherit. On Linux it is in memory, which keeps private keys off the disk."""
-    return os.fdopen(os.memfd_create("backup"), "w+b") if hasattr(os, "memfd_create") else tempfile.TemporaryFile()
+    return os.fdopen(memfd_create("backup"), "w+b") if sys.platform == "linux" else tempfile.TemporaryFile()
 
 
 def _plain(line: str) -> str:
