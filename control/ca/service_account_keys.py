@@ -59,15 +59,13 @@ class ServiceAccountKeys:
     """
 
     def __init__(self, signing: PrivateKey, verifying: Sequence[PublicKey] = ()) -> None:
-        self._signing = signing
+        self._signing = jwt.Key.load(signing, algorithm(signing.public_key()))
         self._kid = key_id(signing.public_key())
         self._public: dict[str, PublicKey] = {key_id(key): key for key in (signing.public_key(), *verifying)}
 
     def sign(self, claims: dict[str, Any]) -> str:
         """Return a token with these claims, as a compact JWS."""
-        return jwt.encode(
-            claims, self._signing, algorithm=algorithm(self._signing.public_key()), headers={"kid": self._kid}
-        )
+        return jwt.encode(claims, self._signing, headers={"kid": self._kid})
 
     def verified(self, token: str) -> dict[str, Any]:
         """Verify a token's signature and return its claims. The caller validates times, issuer and audience.
@@ -142,7 +140,7 @@ def verify(token: str, key: Any, algorithm_name: str) -> dict[str, Any]:
         "verify_sub": False,
         "verify_jti": False,
     }
-    claims: dict[str, Any] = jwt.decode(token, key, algorithms=[algorithm_name], options=unchecked)  # type: ignore[arg-type]
+    claims: dict[str, Any] = jwt.decode(token, jwt.Key.load(key, algorithm_name), options=unchecked)  # type: ignore[arg-type]
     return claims
 
 

@@ -107,7 +107,7 @@ def test_token_is_signed_with_the_given_key_and_issuer(plane, admin):
     create(admin, f"{CORE}/serviceaccounts", "robot")
     token = admin.post(f"{CORE}/serviceaccounts/robot/token", json={"spec": {}}).json()["status"]["token"]
     key = x509.load_pem_x509_certificate((plane.cert_dir / "ca.crt").read_bytes()).public_key()
-    jwt.decode(token, key, ["ES256"], issuer=f"{plane.url}/", audience=f"{plane.url}/")
+    jwt.decode(token, jwt.Key.load(key, "ES256"), issuer=f"{plane.url}/", audience=f"{plane.url}/")
     with plane.client() as robot:
         assert "default:robot" in robot.get(f"{CORE}/pods", headers={"Authorization": f"Bearer {token}"}).text
 

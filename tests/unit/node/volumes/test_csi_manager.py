@@ -50,7 +50,7 @@ async def test_an_expansion_on_the_node_ends_with_an_event_about_the_claim(tmp_p
 
 
 async def test_a_driver_gets_the_pods_token_for_its_own_audience(tmp_path: Path) -> None:
-    token, pod = jwt.encode({"iat": 0, "exp": 600}, "k" * 32), Mock()
+    token, pod = jwt.encode({"iat": 0, "exp": 600}, jwt.Key.load("k" * 32, "HS256")), Mock()
     tokens = Mock(get=AsyncMock(side_effect=[token, TokenError("forbidden")]))
     manager = CSIManager(
         "n",

@@ -115,7 +115,7 @@ async def test_a_forged_signature_and_an_algorithm_that_is_not_allowed_are_refus
         await login.oidc.caller(f"{header}.{body}.{other}")
     claims = jwt.decode(login.token(), options={"verify_signature": False})
     with pytest.raises(OidcError, match="signing algorithm HS256"):
-        await login.oidc.caller(jwt.encode(claims, "x" * 32, algorithm="HS256"))
+        await login.oidc.caller(jwt.encode(claims, jwt.Key.load("x" * 32, "HS256")))
 
 
 def test_flags_that_make_no_sense_are_refused():
@@ -165,7 +165,7 @@ async def test_a_token_without_a_key_id_is_tried_with_every_key_also_after_a_rot
     login.issuer.keys = [FIRST, ServiceAccountKeys(key)]
     login.clock.advance(REFETCH_S)
     claims = jwt.decode(login.token(), options={"verify_signature": False})
-    assert (await login.oidc.caller(jwt.encode(claims, key, algorithm="RS256"))).user == f"{ISSUER}#jane"
+    assert (await login.oidc.caller(jwt.encode(claims, jwt.Key.load(key, "RS256")))).user == f"{ISSUER}#jane"
 
 
 async def test_an_address_needs_no_email_verified_claim():

@@ -141,7 +141,7 @@ async def test_only_tokens_of_our_keys_and_issuers_count(world):
         foreign.sign(claims),
         KEYS.sign({**claims, "iss": "https://elsewhere"}),
         jwt.encode(claims, None, algorithm="none"),
-        jwt.encode(claims, "x" * 32, algorithm="HS256"),
+        jwt.encode(claims, jwt.Key.load("x" * 32, "HS256")),
         world.token()[:-4] + "AAAA",
         "a.b.c",
         "",
