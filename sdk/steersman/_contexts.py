@@ -256,6 +256,10 @@ def _in_memory(content: bytes) -> Path:
         descriptor = memfd_create("kubeconfig")
         os.write(descriptor, content)
         return _DESCRIPTORS / str(descriptor)
+    return _temporary(content)
+
+
+def _temporary(content: bytes) -> Path:
     import shutil  # noqa: PLC0415 - slow to import, and Linux needs neither
     import tempfile  # noqa: PLC0415
 

@@ -24,6 +24,7 @@ from typing import Any
 
 import yaml
 
+from installer import hostfacts
 from installer.packing import Release
 from lab.balancer import enter_network
 from lab.registry_images import in_thread
@@ -253,6 +254,7 @@ def another_release(target: Path, name: str = "next-release", *, broken: bool = 
 
 
 def build_release() -> None:
-    """Pack this checkout, unless that is done. Suites run in parallel, and share the archive."""
+    """Pack this checkout for the hosts' Python, unless that is done. Suites run in parallel, and share the archive."""
     script = ROOT / "scripts/build-release"
-    subprocess.run(["flock", "--close", script, script, "--if-changed"], check=True, timeout=PLAY_S)
+    options = ("--if-changed", "--python", hostfacts.pythons()[0])
+    subprocess.run(["flock", "--close", script, script, *options], check=True, timeout=PLAY_S)

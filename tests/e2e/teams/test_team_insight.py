@@ -71,7 +71,9 @@ def test_the_list_of_problems_has_only_the_callers_namespace(owner: Team, other:
     owner.steer("create", "service", "clusterip", "lonely", "--tcp", "80")
     assert f"{owner.namespace} service/lonely" in " ".join(owner.steer("why").split())
     assert "lonely" in owner.request(f"/why?namespace={owner.namespace}")[1]
-    assert "lonely" not in other.steer("why") + other.steer("why", "-n", owner.namespace) + other.request("/why")[1]
+    refused = other.run("why", "-n", owner.namespace)
+    assert refused.returncode == 1
+    assert "lonely" not in other.steer("why") + refused.stdout + refused.stderr + other.request("/why")[1]
 
 
 def test_the_dashboard_and_the_rest_routes_answer_only_the_owner(
