@@ -694,4 +694,5 @@ steersman.v1.WriteResponse.Outcome.OUTCOME_UNSPECIFIED: '0'
 steersman.v1.WriteResponse.Outcome.UNCHANGED: '3'
 steersman.v1.WriteResponse.object: 1 steersman.v1.Object
 steersman.v1.WriteResponse.outcome: 2 steersman.v1.WriteResponse.Outcome
+steersman.v1.WriteResponse.repeated: 4 bool
 steersman.v1.WriteResponse.warnings: 3 repeated string
