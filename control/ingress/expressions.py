@@ -6,9 +6,10 @@ and again for every proxy: `\pL{200}` is 240,000 instructions of RE2, and a typi
 
 from __future__ import annotations
 
-import os.path
 from functools import lru_cache
 from typing import Final
+
+from steersman_common.text.prefixes import common_prefix
 
 MEMORY_LIMIT: Final = 256 << 10  # bytes that RE2 may use for one expression, which allows about 14,000 instructions
 REFUSED_SIZE: Final = 20_000  # the instruction count charged for an expression that exceeds the memory limit
@@ -49,7 +50,7 @@ def literal_prefix(pattern: str) -> str:
         lowest, highest = re2.compile(pattern).possiblematchrange(PREFIX_LIMIT)
     except re2.error:
         return ""
-    return bytes(os.path.commonprefix([lowest, highest])).decode(errors="ignore")  # noqa: RUF071 - by characters
+    return bytes(common_prefix([lowest, highest])).decode(errors="ignore")
 
 
 @lru_cache(4096)

@@ -8,7 +8,6 @@ As in ingress-nginx, HTTP requests for a host with a certificate are redirected 
 
 from __future__ import annotations
 
-import os.path
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -40,6 +39,7 @@ from steersman.types.proxy import (
     TextMatch,
 )
 from steersman_common.foreign import Finding
+from steersman_common.text.prefixes import common_prefix
 
 HTTP_PORT, HTTPS_PORT = 80, 443
 PORTS: Final = {HTTP_PORT: "http", HTTPS_PORT: "tls"}  # the protocol of each port
@@ -288,7 +288,7 @@ class _RouteBuilder:
         for rule in self._ingress.spec.rules:
             if rule.http is not None:
                 texts = [path.path or "/" for path in rule.http.paths]
-                common = os.path.commonprefix([fixed_prefix(text).value for text in texts])  # noqa: RUF071 - by characters
+                common = common_prefix([fixed_prefix(text).value for text in texts])
                 yield self._closed_route(rule.host or ALL, fixed_prefix(re.escape(common)), max(texts, key=len))
 
     def _path_routes(self, domain: str, path: HTTPIngressPath, host_has_regex: bool) -> Iterator[IngressRoute]:

@@ -133,7 +133,10 @@ def _enter_root(folder: Path, pod_namespaces: Path | None) -> None:
 
 def _share_ports(pid: str) -> None:
     """Give the sockets of an Envoy that runs as root to Envoy's user. SO_REUSEPORT shares a port only within one user."""
-    for descriptor in Path(f"/proc/{pid}/fd").glob("*"):
+    descriptors = []
+    with suppress(FileNotFoundError):  # it has exited
+        descriptors = list(Path(f"/proc/{pid}/fd").iterdir())  # `glob` imports a module, which the new root may lack
+    for descriptor in descriptors:
         with suppress(OSError):  # it was closed
             handle = os.open(descriptor, os.O_PATH)  # Envoy may reuse the number for a file at any time
             try:

@@ -11,7 +11,6 @@ Every query selects by `promql.series_in`, so neither values nor names come from
 from __future__ import annotations
 
 import asyncio
-import os.path
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
@@ -24,6 +23,7 @@ from control.autoscale.prometheus.server import Series, Server
 from control.autoscale.steps import PartialValueError, Step, StepError
 from steersman.selectors import Selector
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
+from steersman_common.text.prefixes import common_prefix
 
 # A rate is taken from the last two samples, so that pods follow a load at once, and a new pod's rate is not diluted.
 # This range only has to hold two samples at any usual scrape interval.
@@ -65,7 +65,7 @@ class Scope:
             return promql.series_in(self.namespace, *terms)
         pattern = promql.any_of(self.values)
         if len(pattern) > MAX_PATTERN_LENGTH:
-            prefix = os.path.commonprefix(self.values)  # noqa: RUF071 - these are names, not paths
+            prefix = common_prefix(self.values)
             pattern = promql.any_of([prefix]) + ".*"
         within = promql.matcher(self.label, "=~", pattern)
         # The second matcher keeps an empty list of values from matching the series that lack the label.

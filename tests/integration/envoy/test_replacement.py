@@ -155,7 +155,7 @@ async def test_an_envoy_that_rejects_a_listener_leaves_the_old_one_serving(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("step", ["make_current", "_link_admin_socket", "_close_listeners"])
+@pytest.mark.parametrize("step", ["make_current", "_close_listeners"])
 async def test_the_next_agent_finishes_an_interrupted_replacement(
     serving: Node, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:

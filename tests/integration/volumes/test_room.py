@@ -288,6 +288,7 @@ async def test_what_a_killed_agent_left_is_deleted_before_the_trash(host: Host) 
     await assert_trash_stays(host)
 
 
+@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
 def test_a_copy_ends_with_a_killed_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(filecopy, "COPY", ("sh", "-c", 'echo $$ >"$1.new"; mv "$1.new" "$1"; exec sleep 60'))
     if (agent := os.fork()) == 0:

@@ -9,5 +9,7 @@ from steersman_common.text.shell import shell_command
 def compose_command(project: str, namespace: str, template: str, *values: object) -> str:
     """Return a command that acts on this project in any directory. `template` is what follows `steer compose`."""
     if namespace == object_name(project):
-        return shell_command(f"steer compose -p {{}} {template}", project, *values)
-    return shell_command(f"steer -n {{}} compose -p {{}} {template}", namespace, project, *values)
+        start = shell_command("steer compose -p {}", project)
+    else:
+        start = shell_command("steer -n {} compose -p {}", namespace, project)
+    return f"{start} {shell_command(template, *values)}"
