@@ -7,6 +7,8 @@ import json
 import os
 import stat
 import struct
+import subprocess
+import sys
 import tarfile
 from pathlib import Path
 
@@ -130,3 +132,21 @@ async def test_filling_writes_nowhere_but_in_the_volume(bench, tmp_path, monkeyp
     with pytest.raises(RuntimeFailure, match=r"No such file|Read-only file system"):
         await bench.run("true", mounts=(Mount(str(volume), "/root"),), fill=("/root",))
     assert not list(outside.iterdir())
+
+
+def test_a_copy_imports_nothing(tmp_path: Path) -> None:
+    """It runs as root in the image's file system, which would supply the module. Python 3.15 imports some on first use."""
+    source, volume = tmp_path / "source", tmp_path / "volume"
+    (source / "directory").mkdir(parents=True)
+    (source / "file").write_text("text")
+    (source / "link").symlink_to("file")
+    (volume / ".steersman-filling" / "leftover").mkdir(parents=True)
+    program = """
+import sys
+from node.runtime.containers.volumecopy import Path, fill_if_empty
+before = set(sys.modules)
+fill_if_empty(*map(Path, sys.argv[1:]))
+print(sorted(set(sys.modules) - before))
+"""
+    assert subprocess.check_output([sys.executable, "-c", program, source, volume], text=True) == "[]\n"
+    assert (volume / "file").read_text() == "text"
