@@ -255,8 +255,10 @@ def _in_memory(content: bytes) -> Path:
     if sys.platform == "linux":
         descriptor = memfd_create("kubeconfig")
         os.write(descriptor, content)
-        return _DESCRIPTORS / str(descriptor)
-    return _temporary(content)
+        path = _DESCRIPTORS / str(descriptor)
+    else:
+        path = _temporary(content)
+    return path
 
 
 def _temporary(content: bytes) -> Path:
