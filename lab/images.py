@@ -13,6 +13,7 @@ import gzip
 import hashlib
 import io
 import json
+import os.path
 import re
 import subprocess
 import tarfile
@@ -189,7 +190,8 @@ def shared_libraries(program: Path) -> list[File]:
     listed = subprocess.run(
         ["ldd", program], env={"PATH": "/usr/bin:/bin"}, check=False, capture_output=True, text=True
     )
-    return [File(path, Path(path).read_bytes(), 0o755) for path in re.findall(r"(?<!\S)(/\S+) \(0x", listed.stdout)]
+    paths = re.findall(r"(?<!\S)(/\S+) \(0x", listed.stdout)
+    return [File(os.path.normpath(path), Path(path).read_bytes(), 0o755) for path in paths]  # an RPATH may contain ".."
 
 
 def busybox_files() -> list[File]:
