@@ -32,6 +32,7 @@ from steersman_common.images.transport import Endpoint
 
 MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"
 INDEX_TYPE = "application/vnd.oci.image.index.v1+json"
+LOADER_CACHE: Final = Path("/etc/ld.so.cache")
 CONFIG_TYPE = "application/vnd.oci.image.config.v1+json"
 LAYER_TYPE = "application/vnd.oci.image.layer.v1.tar+gzip"
 ARCHITECTURE = Platform.local().architecture
@@ -191,6 +192,8 @@ def shared_libraries(program: Path) -> list[File]:
         ["ldd", program], env={"PATH": "/usr/bin:/bin"}, check=False, capture_output=True, text=True
     )
     paths = re.findall(r"(?<!\S)(/\S+) \(0x", listed.stdout)
+    if paths and LOADER_CACHE.exists():  # the loader needs it for libraries outside the usual directories
+        paths.append(str(LOADER_CACHE))
     return [File(os.path.normpath(path), Path(path).read_bytes(), 0o755) for path in paths]  # an RPATH may contain ".."
 
 
