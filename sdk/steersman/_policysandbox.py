@@ -48,6 +48,7 @@ SYSTEM_PATHS: Final = (
 LAZY_MODULES: Final = (
     "_strptime", "unicodedata", "encodings.ascii", "encodings.idna", "encodings.latin_1", "encodings.unicode_escape",
     "encodings.punycode", "encodings.utf_16", "encodings.utf_8_sig",
+    "_colorize", "annotationlib", "copy", "glob", "heapq", "shutil", "tokenize", "weakref",
 )  # fmt: skip
 
 # Landlock's system calls have these numbers on every architecture that Steersman runs on.

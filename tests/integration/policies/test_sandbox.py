@@ -31,6 +31,7 @@ KERNELS = {
     "under Debian 12's @system-service": ("1", "landlock_create_ruleset", "seccomp", "unshare", "setrlimit"),
 }
 POLICY = """
+import collections, difflib, pathlib
 import ctypes, datetime, decimal, fcntl, hashlib, ipaddress, mmap, os, random, resource, socket, subprocess, uuid, yaml
 from urllib import parse
 from steersman import quantity
@@ -66,6 +67,9 @@ ALLOWED = {
     "yaml.safe_load('a: 1')": {"a": 1},
     "len(hashlib.sha256(uuid.uuid4().bytes).hexdigest())": 64,
     "parse.urlsplit('https://bücher.example/').hostname.encode('idna')": b"xn--bcher-kva.example",
+    "collections.Counter('abb').most_common(2)": [("b", 2), ("a", 1)],
+    "pathlib.PurePosixPath('a/b').match('*/b')": True,
+    "len(list(difflib.unified_diff(['a'], ['b'])))": 5,
     "int(quantity.parse('1Ki'))": 1024,
     "float(fractions.Fraction(1, 2))": 0.5,
 }
