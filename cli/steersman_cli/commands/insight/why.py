@@ -164,7 +164,9 @@ def why(
         return 0
     for answer, lines in answers:
         print_answer(answer, lines)
-    return int(is_refused)
+    if is_refused:
+        raise click.ClickException("the answer is incomplete, because you may not list pods: ask for the role view")
+    return 0
 
 
 def _list_records(session: Session, since: str, output: str) -> None:

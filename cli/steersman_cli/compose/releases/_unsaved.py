@@ -109,9 +109,10 @@ def _fact(name: str, paths: Sequence[str]) -> str:
 
 def _remedy(services: Sequence[Service]) -> str:
     stop = services[0].command("stop --discard-data {}", [service_of(service.workload) for service in services])
+    execute, copy, up = map(services[0].command, ("exec", "cp", "up"))
     return (
-        f"Save the data (a dump through `steer compose exec`, or `steer compose cp`), run `{stop}` and "
-        "`steer compose up`, and restore the data. The new container keeps it in a volume"
+        f"Save the data (a dump through `{execute}`, or `{copy}`), run `{stop}` and "
+        f"`{up}`, and restore the data. The new container keeps it in a volume"
     )
 
 
