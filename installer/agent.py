@@ -22,6 +22,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError
 from steersman.types import Node
+from steersman_common import strictpath
 from steersman_common.annotations import AGENT_RESTARTED_AT
 from steersman_common.wellknown import CONTROL_PLANE_LABEL
 
@@ -30,7 +31,7 @@ ANNOTATE_ATTEMPTS: Final = 3  # after a timeout, the client asks the next member
 
 
 def has_cgroup_v2() -> bool:
-    return Path("/sys/fs/cgroup/cgroup.controllers").exists()
+    return strictpath.exists(Path("/sys/fs/cgroup/cgroup.controllers"))
 
 
 def own_flags(
@@ -78,9 +79,9 @@ def configure(host: Host, flags: Flags, token: str = "", cgroup: str = units.POD
     layout = host.layout
     for directory in (layout.agent_data, layout.token.parent):
         host.directory(directory, mode=0o700)
-    if not layout.unit(AGENT).exists():
+    if not strictpath.exists(layout.unit(AGENT)):
         keep_ports_private(host, flags.get("--address"))
-        if "--no-manage-firewall" not in flags.names and not layout.unit(MEMBER).exists():
+        if "--no-manage-firewall" not in flags.names and not strictpath.exists(layout.unit(MEMBER)):
             firewall.explain_node_ports(host, flags.get("--address"))
     if token:
         host.change("join the cluster", restart=[AGENT])
@@ -120,7 +121,7 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
 def announce_restart(host: Host, name: str) -> None:
     """Delay evictions, because an agent that starts slowly looks like a lost node."""
     error = try_to_announce_restart(host, name)
-    if error and not host.layout.token.exists():  # a node that has to join again is already lost
+    if error and not strictpath.exists(host.layout.token):  # a node that has to join again is already lost
         host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")
 
 
@@ -144,7 +145,7 @@ def withdraw_announcement(host: Host, name: str) -> None:
             client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: None}}})
         host.remove(record)
 
-    if record.exists() and (error := _as_node(host, withdraw)):
+    if strictpath.exists(record) and (error := _as_node(host, withdraw)):
         host.warn(
             f"cannot withdraw the announcement of the agent's restart ({error}): if {name} fails before the announcement "
             "expires, its pods are evicted later than usual"

@@ -19,6 +19,7 @@ from installer.frontends import Frontend, Rule
 from installer.host import Host, InstallError, run
 from net.firewall.listings import PortRule, covered
 from node.checks import firewall
+from steersman_common import strictpath
 from steersman_common.network import proxyhealth
 from steersman_common.network.ipfamilies import is_private
 
@@ -140,7 +141,7 @@ def _run_removal(host: Host, command: str) -> None:
 def _read(host: Host) -> dict[str, str]:
     """Return the commands that remove our rules, each with its mark."""
     path = host.layout.etc / RECORD
-    lines = path.read_text().splitlines() if path.exists() else []
+    lines = path.read_text().splitlines() if strictpath.exists(path) else []
     return {command: mark for command, _, mark in (line.partition(MARK_SEPARATOR) for line in lines) if command}
 
 

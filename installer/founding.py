@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from control.member.joining import has_log
 from installer import hostfacts, units
 from installer.host import Host
+from steersman_common import strictpath
 
 
 def is_allowed(host: Host) -> bool:
@@ -36,7 +37,7 @@ def join_through(host: Host, servers: Sequence[str]) -> None:
 
 def join_servers(host: Host) -> list[str]:
     path = host.layout.first_start
-    match = re.search(r"--join[= ](\S+)", path.read_text()) if path.exists() else None
+    match = re.search(r"--join[= ](\S+)", path.read_text()) if strictpath.exists(path) else None
     return match[1].split(",") if match else []
 
 

@@ -16,6 +16,7 @@ from typing import Final
 
 from steersman._files import open_atomically, sync_directory
 from steersman_cli.machine.packages import complete_path
+from steersman_common import strictpath
 
 FILES: Final = Path(__file__).with_name("files")
 DEFAULT_TIMEOUT_S: Final = 300.0
@@ -162,7 +163,7 @@ class Host:
         return True
 
     def needs_restart(self, unit: str) -> bool:
-        return self._mark(unit).exists()
+        return strictpath.exists(self._mark(unit))
 
     def restarted(self, unit: str) -> None:
         self._mark(unit).unlink(missing_ok=True)
@@ -175,7 +176,7 @@ class Host:
     ) -> None:
         """Give a file this content, mode and owner."""
         content = content.encode() if isinstance(content, str) else content
-        if path.is_file() and not path.is_symlink() and path.read_bytes() == content:
+        if strictpath.is_file(path) and not path.is_symlink() and path.read_bytes() == content:
             self._set_access(path, mode, owner)
         elif self.change(path, restart):
             with open_atomically(path, mode, durable=True, owner=_ids(owner)) as file:
@@ -183,7 +184,7 @@ class Host:
 
     def directory(self, path: Path, *, mode: int | None = None, owner: str = "") -> None:
         """Create a directory. Without `mode`, an existing directory keeps its mode and owner."""
-        if not path.is_dir():
+        if not strictpath.is_dir(path):
             if not self.change(path):
                 return
             path.mkdir(parents=True, mode=mode or 0o755)

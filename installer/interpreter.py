@@ -21,6 +21,7 @@ from installer import _saved_python, packing, units
 from installer.host import FILES, Host, InstallError, run
 from installer.packing import Release
 from node.checks.python import HOST_LINKS, SAVED_COPY, removed_files
+from steersman_common import strictpath
 
 # glibc is on every host, runs older programs, and works only with its own loader.
 GLIBC: Final = re.compile(r"lib(c|m|dl|rt|util|pthread|resolv)\.so")
@@ -43,7 +44,7 @@ def find(needed: packing.Platform) -> Path:
     if needed == native and removed_files(Path(sys.prefix)):
         return Path(sys.executable)  # the script gives its copy to the new release
     system = Path(f"/usr/bin/python{needed.python}")
-    if needed.architecture == native.architecture and system.exists():
+    if needed.architecture == native.architecture and strictpath.exists(system):
         return system
     if needed != native:
         raise InstallError(
@@ -62,7 +63,7 @@ def find(needed: packing.Platform) -> Path:
 def save(host: Host, directory: Path) -> None:
     """Save a copy of a release's Python, unless that is done or too late. A failure leaves the release working."""
     python = directory / "bin" / "python3"
-    if not python.is_symlink() or not python.exists() or not host.change(directory / SAVED_COPY):
+    if not python.is_symlink() or not strictpath.exists(python) or not host.change(directory / SAVED_COPY):
         return
     try:
         platlibdir, stdlib = run(python, "-I", "-S", "-c", DESCRIBE).splitlines()

@@ -19,6 +19,7 @@ from node.controlplane import credentials
 from steersman import _interfaces
 from steersman.clock import SystemClock, parse_time
 from steersman_cli.machine.jointokens import JoinToken
+from steersman_common import strictpath
 from steersman_common.network import nat
 from steersman_common.network.ipfamilies import host_of
 
@@ -94,12 +95,12 @@ def check_nat(host: Host, own: nat.Addresses, offer: Offer, *, control: bool, ru
     if control:
         natcheck.check_member(situation)
     if runs_pods:
-        for warning in natcheck.check_node(situation, is_installed=host.layout.unit(AGENT).exists()):
+        for warning in natcheck.check_node(situation, is_installed=strictpath.exists(host.layout.unit(AGENT))):
             host.warn(warning)
 
 
 def check_encryption(host: Host, own: nat.Addresses, offer: Offer, arriving: Iterable[nat.Addresses] = ()) -> None:
     """Raises InstallError if a new node would expose pod traffic. `arriving` are nodes that may join at the same time."""
     answer = offer.response
-    if not (answer.protection.encrypt or answer.allows_clear_text or host.layout.unit(AGENT).exists()):
+    if not (answer.protection.encrypt or answer.allows_clear_text or strictpath.exists(host.layout.unit(AGENT))):
         encryption.check_new_node(own, [*natcheck.Situation(own, answer).nodes, *arriving])

@@ -33,6 +33,7 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common import strictpath
 from steersman_common.cluster.voters import unhealthy_voters
 from steersman_common.network.ipfamilies import canonical, host_of, host_port
 from steersman_common.transport import networkerrors
@@ -156,13 +157,13 @@ def configure(
     The `public_ports` are opened to everyone, even if the member's address is private.
     """
     layout = host.layout
-    if host.dry_run and not layout.pki.exists():
+    if host.dry_run and not strictpath.exists(layout.pki):
         return
     issue_certificate(host, flags, [canonical(external_ip), *settings.tls_sans])
     settings.write(host, USER)
-    if (audit := units.audit_directory(flags)) and not audit.exists():
+    if (audit := units.audit_directory(flags)) and not strictpath.exists(audit):
         host.directory(audit, mode=0o700, owner=USER)
-    if not layout.unit(MEMBER).exists():
+    if not strictpath.exists(layout.unit(MEMBER)):
         if open_ports:
             firewall.open_ports(host, address_of(flags), ports(flags), public_ports)
         else:
@@ -181,7 +182,7 @@ def issue_certificate(host: Host, flags: Flags, other_names: Sequence[str] = ())
     """
     pki = PkiFolder(host.layout.pki)
     addresses = [address_of(flags), *filter(None, other_names)]
-    present = server_names(pki.read(pki.certificate)) if pki.certificate.exists() else []
+    present = server_names(pki.read(pki.certificate)) if strictpath.exists(pki.certificate) else []
     if not set(addresses) <= set(present) and host.change(pki.certificate, restart=[MEMBER]):
         issue = files.renew_member if present else files.replace_member
         issue(pki, flags.get("--name"), [*present, *addresses], SystemClock())

@@ -22,6 +22,7 @@ from installer.units import AGENT, MEMBER
 from steersman._interfaces import with_host
 from steersman.errors import ApiError
 from steersman.types import Node
+from steersman_common import strictpath
 from steersman_common.cluster.relocation import is_own_address
 from steersman_common.cluster.voters import unhealthy_voters
 from steersman_common.network.ipfamilies import canonical, family_of, host_of, is_private
@@ -45,7 +46,7 @@ class Reach(NamedTuple):
 def planned(host: Host, address: str) -> Move | None:
     """Return the move that --address asks for, or else an unfinished one. Raises InstallError."""
     address = canonical(address)
-    if (journal := host.layout.move_journal).exists():
+    if strictpath.exists(journal := host.layout.move_journal):
         unfinished = msgspec.json.decode(journal.read_bytes(), type=Move)
         if address == unfinished.origin:
             return Move(unfinished.target, address)
@@ -95,7 +96,7 @@ def check(host: Host, move: Move, *, insist: bool = False) -> None:
             f"the member at {move.origin} has no Raft log, so it cannot move: repeat this command without --address, or "
             "run `steer cluster uninstall --force` first"
         )
-    if host.layout.move_journal.exists() or not is_own_address(move.origin):
+    if strictpath.exists(host.layout.move_journal) or not is_own_address(move.origin):
         return
     if flags and not member.readiness_problem(host, flags):
         with member.connect(host, [member.grpc_address(flags)]) as client:
@@ -149,7 +150,7 @@ def carry_out(host: Host, move: Move) -> None:
     if flags := _installed(host).get(MEMBER):
         # A host that has only lost its address goes on admitting whom it has admitted.
         firewall.follow(host, move.target, member.ports(flags), public=() if keeps_origin else None)
-    if keeps_origin and host.layout.unit(AGENT).exists():
+    if keeps_origin and strictpath.exists(host.layout.unit(AGENT)):
         agent.keep_ports_private(host, move.target)
     before = {unit: units.at_address(flags, move.origin) for unit, flags in _installed(host).items()}
     servers = flags_after(host, move)
@@ -257,7 +258,7 @@ def _warn_about_other_hosts(host: Host, move: Move) -> bool:
 
 def follow_interface(host: Host) -> None:
     """Take our firewall rules to the interface to which a member has followed its host by itself."""
-    if (flags := _installed(host).get(MEMBER)) and not host.layout.move_journal.exists():
+    if (flags := _installed(host).get(MEMBER)) and not strictpath.exists(host.layout.move_journal):
         firewall.follow(host, member.address_of(flags), member.ports(flags))
         firewall.close_former(host)
 

@@ -34,6 +34,7 @@ import steersman_storage
 from installer.host import CommandError, InstallError, run
 from installer.hostfacts import PYTHONS
 from steersman.version import VERSION
+from steersman_common import strictpath
 
 VERSION_FILE: Final = "VERSION"
 LOCK_FILE: Final = Path(__file__).with_name("requirements.lock")
@@ -153,7 +154,7 @@ def running_release() -> Release:
     digest = hashlib.sha256(f"{Platform.native()}".encode() + Path(steersman_servers.__file__).read_bytes())
     for name, directory in _own_code().items():
         for path in sorted(directory.rglob("*")):
-            if path.is_file() and "__pycache__" not in path.parts:
+            if strictpath.is_file(path) and "__pycache__" not in path.parts:
                 digest.update(f"{name}/{path.relative_to(directory)}".encode() + path.read_bytes())
     if sys.platform == "linux":
         for package in _installed_dependencies():
@@ -206,7 +207,7 @@ def _copy_package(package: Distribution, site: Path) -> None:
         )
     for file in package.files:
         source = Path(file.locate())
-        if source.exists() and _is_needed(str(file), source):
+        if strictpath.exists(source) and _is_needed(str(file), source):
             (site / file).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(source, site / file)
 
@@ -325,7 +326,7 @@ def archive_for(archive: Path, target: Platform) -> Path:
         return archive
     name = archive.name.removesuffix(".tar.gz")
     converted = archive.with_name(f"{name}-python{target.python}-{target.architecture}.tar.gz")
-    if not converted.exists() or Release.of_archive(converted) != source.for_platform(target):
+    if not strictpath.exists(converted) or Release.of_archive(converted) != source.for_platform(target):
         build(converted, target, archive)
     return converted
 

@@ -24,6 +24,7 @@ from node.checks.servers import NODE, Server
 from node.pods.checkpoint import NetworkRecord
 from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
+from steersman_common import strictpath
 from steersman_common.checks.findings import Finding, Status, error, problems
 from steersman_common.network.ipfamilies import IPV4, Family, canonical, family_of
 
@@ -104,7 +105,7 @@ def check_member_flags(flags: Flags) -> None:
 def _check_member_file(flag: str, path: Path) -> None:
     if not path.is_absolute() or any(map(path.is_relative_to, units.HIDDEN_FROM_MEMBER)):
         raise InstallError(f"{flag} {path}: the member's sandbox hides this path. Put the file in /etc/steersman")
-    if not path.exists():
+    if not strictpath.exists(path):
         raise InstallError(f"{flag} {path} does not exist: every control host needs its own copy of this file")
 
 
@@ -192,7 +193,7 @@ def _node_findings(host: Host, agent: Flags, ranges: Flags) -> Iterator[Finding]
         yield error(
             "services", f"another Kubernetes is running here ({rival})", f"sudo systemctl disable --now {rival}"
         )
-    if not host.layout.unit(units.AGENT).exists():
+    if not strictpath.exists(host.layout.unit(units.AGENT)):
         listeners = Server(NODE, tuple(agent.words)).ports
         yield from ports.judge(ports.read({port.number for port in listeners}), listeners, NODE, 0)
     if ranges.get("--cluster-cidr"):

@@ -29,6 +29,7 @@ from installer.units import MEMBER
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.snapshots import most_recent
+from steersman_common import strictpath
 
 
 class Record(msgspec.Struct, frozen=True, rename="camel"):
@@ -56,7 +57,7 @@ def recover(host: Host, confirm: Callable[[str], None], timeout_s: float) -> dic
     recovery.finish_replacement(data)
     ensure_valid(PkiFolder(host.layout.pki), flags.get("--name"), SystemClock())
     path = _record_path(host)
-    record = msgspec.json.decode(path.read_bytes(), type=Record) if path.exists() else None
+    record = msgspec.json.decode(path.read_bytes(), type=Record) if strictpath.exists(path) else None
     own_status = _own_status(host, flags) if has_log(data) else None
     if record is None or not _is_result_of(record, own_status):
         if own_status is None:

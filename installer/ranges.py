@@ -15,6 +15,7 @@ from installer.settings import address_plan
 from node.checks import addresses
 from node.checks.addresses import Route
 from node.pods.checkpoint import NetworkRecord
+from steersman_common import strictpath
 from steersman_common.network.ipfamilies import DNS_OFFSET, Network, parse_network
 
 POD_FLAG, SERVICE_FLAG = "--cluster-cidr", "--service-cidr"
@@ -36,7 +37,7 @@ def installed(host: Host) -> Flags:
     if member := units.installed_flags(host.layout, units.MEMBER):
         return member
     path = host.layout.agent_data / "network.json"
-    if not path.exists():
+    if not strictpath.exists(path):
         return Flags()
     network = msgspec.json.decode(path.read_bytes(), type=NetworkRecord)
     return Flags.of(cluster_cidr=network.cluster_cidr, service_cidr=network.service_cidr)

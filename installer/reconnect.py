@@ -16,6 +16,7 @@ from installer.host import Host, InstallError
 from node.checks import servers
 from node.checks.servers import CONTROL, Server
 from steersman import _interfaces
+from steersman_common import strictpath
 from steersman_common.cluster import relocation
 from steersman_common.network.ipfamilies import canonical, family_of
 
@@ -42,9 +43,9 @@ def reconnect(host: Host, control_hosts: Sequence[str], address: str, timeout_s:
         host.progress(f"waiting for {server.program} to reach the cluster")
         flags = units.relocated(Flags.parse(word for word in server.arguments if not word.startswith("$")), location)
         _wait(host, server, flags, timeout_s)
-    if planned and host.layout.unit(units.AGENT).exists():
+    if planned and strictpath.exists(host.layout.unit(units.AGENT)):
         reachability.check_tunnel(host)
-    if (installed := units.installed_flags(host.layout, units.MEMBER)) and host.layout.cluster_file.exists():
+    if (installed := units.installed_flags(host.layout, units.MEMBER)) and strictpath.exists(host.layout.cluster_file):
         with member.connect(host, [member.grpc_address(installed)]) as client:
             userconfig.add(
                 host, host.layout.cluster_file.read_text().split()[0], installed, member.read_members(host, client)

@@ -17,6 +17,7 @@ from installer import hostfacts, interpreter, packing, units
 from installer.flags import Flags
 from installer.host import CommandError, Host, InstallError, run
 from installer.packing import Release
+from steersman_common import strictpath
 
 PROGRAMS_DIRECTORY: Final = Path("/usr/local/bin")
 # Importing these compiles the parts of the libraries that are used. The member cannot write bytecode itself.
@@ -29,7 +30,7 @@ SERVER_MODULES: Final = (
 def install_running(host: Host) -> Path:
     """Make the running installation a release of this host; return its directory. Raises InstallError."""
     prefix = Path(sys.prefix).resolve()
-    if (prefix / packing.VERSION_FILE).exists():
+    if strictpath.exists(prefix / packing.VERSION_FILE):
         return _install(host, Release.read(prefix), lambda target: shutil.copytree(prefix, target, symlinks=True))
     release = packing.running_release()
     return _install(host, release, lambda target: packing.assemble(target, release))
@@ -48,7 +49,7 @@ def install_archive(host: Host, archive: Path) -> Path:
 def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Path:
     """Install a release atomically unless it exists, and return its directory. `fill` writes its files."""
     directory = host.layout.releases / release.id
-    if (directory / packing.VERSION_FILE).exists():
+    if strictpath.exists(directory / packing.VERSION_FILE):
         return directory
     python = interpreter.find(release.platform)
     partial = directory.with_name(f"{release.id}.part")
@@ -77,7 +78,7 @@ def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Pa
 
 def compile_bytecode(directory: Path) -> None:
     """Compile what the servers and `steer` import, unless the release came compiled. Raises InstallError."""
-    if not (directory / packing.COMPILED_FILE).exists():
+    if not strictpath.exists(directory / packing.COMPILED_FILE):
         python = directory / "bin" / "python3"
         run(python, "-I", "-c", f"import {SERVER_MODULES}")
         # Users who run `steer` cannot write bytecode here.
@@ -90,7 +91,7 @@ def check_flags(directory: Path, unit: str, flags: Flags) -> None:
     """Raise InstallError unless a release's server accepts these flags. The server parses them even with --help."""
     program = directory / "bin" / unit.replace("steersman", "steer")
     python = program.with_name("python3")
-    if python.is_symlink() and not python.exists():
+    if python.is_symlink() and not strictpath.exists(python):
         raise InstallError(
             f"release {directory.name} cannot run, because {python.readlink()} was removed: pass an archive of that "
             "version for the host's current Python, from `scripts/build-release --python VERSION`"
@@ -106,7 +107,7 @@ def check_flags(directory: Path, unit: str, flags: Flags) -> None:
 
 
 def in_use(host: Host) -> Path | None:
-    return host.layout.current.resolve() if host.layout.current.exists() else None
+    return host.layout.current.resolve() if strictpath.exists(host.layout.current) else None
 
 
 def activate(host: Host, directory: Path, previous: Path | None = None) -> None:
@@ -125,7 +126,7 @@ def activate(host: Host, directory: Path, previous: Path | None = None) -> None:
     host.directory(PROGRAMS_DIRECTORY)
     for program in packing.PROGRAMS:
         link = PROGRAMS_DIRECTORY / program
-        if link.is_symlink() or not link.exists():  # a regular file is pip's, or the administrator's
+        if link.is_symlink() or not strictpath.exists(link):  # a regular file is pip's, or the administrator's
             host.link(link, layout.current / "bin" / program)
 
 
@@ -133,6 +134,6 @@ def remove_unused(host: Host) -> None:
     """Delete all releases but the current one, the previous one, and the one that this process runs from."""
     kept = {path.resolve() for path in (host.layout.current, host.layout.previous, Path(sys.prefix))}
     for directory in host.layout.releases.iterdir():
-        if directory.is_dir() and directory.resolve() not in kept and host.change(directory):
+        if strictpath.is_dir(directory) and directory.resolve() not in kept and host.change(directory):
             (directory / packing.VERSION_FILE).unlink(missing_ok=True)  # a half-deleted release must not look complete
             shutil.rmtree(directory)

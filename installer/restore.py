@@ -41,6 +41,7 @@ from steersman.config import ClusterConfig
 from steersman.document import annotations_of
 from steersman.transport import GrpcTransport
 from steersman.types import Node
+from steersman_common import strictpath
 from steersman_common.network.ipfamilies import host_port
 from steersman_common.settings import spelled_out
 from steersman_storage.backup.contents import catalog
@@ -117,7 +118,7 @@ def _unpacked(host: Host, backup: Backup) -> Iterator[tuple[Host, Path]]:
     The snapshot is in a memfd, because it may be too large for /run.
     """
     layout = replace(host.layout, etc=host.layout.run / "backup")
-    if layout.etc.exists():  # left by a run that was killed
+    if strictpath.exists(layout.etc):  # left by a run that was killed
         shutil.rmtree(layout.etc)
     layout.pki.mkdir(parents=True, mode=0o700)
     try:
@@ -146,12 +147,12 @@ def _record_to_continue(host: Host, backup_id: str, options: Options) -> Record 
     Raises InstallError if the host has data that this restore did not write.
     """
     layout, path = host.layout, _record_path(host)
-    if layout.unit(AGENT).exists() and not layout.unit(MEMBER).exists():
+    if strictpath.exists(layout.unit(AGENT)) and not strictpath.exists(layout.unit(MEMBER)):
         raise InstallError("this host is a node: use another, or run `steer cluster uninstall --keep-volumes` first")
     recovery.finish_replacement(layout.member_data)
     if not has_log(layout.member_data):
         return None
-    record = msgspec.json.decode(path.read_bytes(), type=Record) if path.exists() else None
+    record = msgspec.json.decode(path.read_bytes(), type=Record) if strictpath.exists(path) else None
     if record is None or backup_id not in (catalog.LATEST, record.backup):
         raise _has_data_error(host, record)
     if options.name not in ("", record.name) or options.address not in ("", record.address):
@@ -173,14 +174,14 @@ def _has_data_error(host: Host, record: Record | None) -> InstallError:
 def _keys(host: Host, saved: PkiFolder) -> dict[str, bytes]:
     """The keys to run with. A host that still has the cluster's keys keeps them, because they may have been rotated."""
     keys, local = saved.shared_files(), PkiFolder(host.layout.pki)
-    if not local.ca_certificate.exists():
+    if not strictpath.exists(local.ca_certificate):
         return keys
     if cluster_identity(local.read(local.ca_certificate)) != cluster_identity(keys["ca.crt"]):
         raise InstallError(
             f"{local.path} has the keys of another cluster, so nothing was changed: use another host, or run `steer "
             "cluster uninstall` first"
         )
-    merged = {key.id: key for pki in (local, saved) if pki.encryption_keys.exists() for key in pki.keys()}  # noqa: SIM118
+    merged = {key.id: key for pki in (local, saved) if strictpath.exists(pki.encryption_keys) for key in pki.keys()}  # noqa: SIM118
     return local.shared_files() | (
         {encryption_keys.FILE: encryption_keys.encode(list(merged.values()))} if merged else {}
     )
@@ -214,7 +215,7 @@ def _write_log(
         f"they switched off for good, so that {plan.name} can continue from the state of {manifest.time}?"
     )
     system.install_required(host, runs_pods=plan.agent is not None)
-    if layout.unit(MEMBER).exists():
+    if strictpath.exists(layout.unit(MEMBER)):
         services.stop(host, MEMBER)
     member.install_keys(host, {})  # only the user and the directories
     record = Record(manifest.id, plan.name, plan.address, plan.settings, backup.is_default)

@@ -19,6 +19,7 @@ from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.settings import Settings
 from installer.units import AGENT, MEMBER, PODS
+from steersman_common import strictpath
 
 SAVED_FILE: Final = "host-configuration.json"
 SAVED_SYSTEM_FILES: Final = "system-files.json"
@@ -59,7 +60,7 @@ class Configuration(msgspec.Struct, frozen=True):
 def save(host: Host, directory: Path) -> None:
     """Save the host's configuration in a release's `directory`. Call this before switching away from that release."""
     paths = {unit: host.layout.unit(unit) for unit in (MEMBER, AGENT, PODS)}
-    texts = {unit: path.read_text() for unit, path in paths.items() if path.exists()}
+    texts = {unit: path.read_text() for unit, path in paths.items() if strictpath.exists(path)}
     host.write(directory / SAVED_FILE, msgspec.json.encode(Configuration(texts, Settings.read(host))), mode=0o600)
     save_system_files(host, directory)
 
@@ -70,8 +71,8 @@ def save_system_files(host: Host, directory: Path) -> None:
     The first copy is kept until `forget_system_files`, because a playbook changes the files before it switches the
     release.
     """
-    if not (directory / SAVED_SYSTEM_FILES).exists():
-        contents = {str(path): path.read_bytes() if path.exists() else None for path in system.files(host)}
+    if not strictpath.exists(directory / SAVED_SYSTEM_FILES):
+        contents = {str(path): path.read_bytes() if strictpath.exists(path) else None for path in system.files(host)}
         host.write(directory / SAVED_SYSTEM_FILES, msgspec.json.encode(contents), mode=0o600)
 
 
@@ -83,7 +84,7 @@ def forget_system_files(host: Host, directory: Path) -> None:
 def _read(path: Path, content_type: type[T]) -> T:
     """Read a saved file. The result is empty if it does not exist. Raises InstallError."""
     try:
-        return msgspec.json.decode(path.read_bytes() if path.exists() else b"{}", type=content_type)
+        return msgspec.json.decode(path.read_bytes() if strictpath.exists(path) else b"{}", type=content_type)
     except msgspec.MsgspecError as error:
         raise InstallError(f"cannot read {path}: {error}. Delete it to roll back with the current settings") from None
 
@@ -116,7 +117,7 @@ def restore(host: Host, directory: Path, servers: dict[str, Flags]) -> None:
     for name, content in _read(directory / SAVED_SYSTEM_FILES, dict[str, bytes | None]).items():
         if content is None:
             host.remove(Path(name))
-        elif Path(name).parent.is_dir():
+        elif strictpath.is_dir(Path(name).parent):
             host.write(Path(name), content)
     saved = _saved(directory)
     for unit, flags in servers.items():

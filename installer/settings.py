@@ -13,6 +13,7 @@ from control.config import networkflags
 from installer.flags import Flag, Flags
 from installer.host import Host, InstallError
 from node.settings.listening import METRICS_FLAG
+from steersman_common import strictpath
 from steersman_common.network.ipfamilies import Family, canonical, family_of, host_port, is_private
 
 # The flags that describe one host. New hosts do not inherit them.
@@ -124,7 +125,7 @@ class Settings(msgspec.Struct, frozen=True, rename="camel"):
     def read(cls, host: Host) -> Settings | None:
         """Read the local member's copy. Raises InstallError."""
         path = PkiFolder(host.layout.pki).join_settings(control=True)
-        return cls.decode(path.read_bytes()) if path.exists() else None
+        return cls.decode(path.read_bytes()) if strictpath.exists(path) else None
 
     def write(self, host: Host, owner: str) -> None:
         """Write the settings for joining control hosts and for joining nodes.

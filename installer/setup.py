@@ -39,6 +39,7 @@ from node.controlplane import credentials
 from steersman import Client
 from steersman.clock import SystemClock
 from steersman_cli.machine.jointokens import JoinToken
+from steersman_common import strictpath
 from steersman_common.components import switches
 from steersman_common.network.ipfamilies import canonical, family_of, host_of
 from steersman_common.network.nat import Addresses
@@ -134,7 +135,7 @@ def make_plan(
     settings = Settings.of(shared.cluster, member_flags or inherited_member, agent_flags, tls_sans)
     runs_pods = options.runs_pods
     if runs_pods is None:  # a control host that was installed without an agent stays so
-        runs_pods = installed_agent is not None or not layout.without_agent.exists()
+        runs_pods = installed_agent is not None or not strictpath.exists(layout.without_agent)
     external_ip = agent_flags.get("--node-external-ip")
     return Plan(
         name,
@@ -191,13 +192,15 @@ def check(host: Host, plan: Plan, cluster_ahead_s: float = 0.0) -> None:
     )
     cluster_flags = Flags.parse(plan.settings.control_flags)
     overlaps = []
-    if not layout.unit(MEMBER if plan.agent is None else AGENT).exists():  # a host that runs must stay manageable
+    if not strictpath.exists(
+        layout.unit(MEMBER if plan.agent is None else AGENT)
+    ):  # a host that runs must stay manageable
         members = list(map(host_of, plan.servers))
         overlaps = ranges.problems(cluster_flags, plan.address, members, runs_pods=plan.agent is not None)
     preflight.check_host(host, required, plan.agent, cluster_flags, overlaps)
     if plan.move:
         move.check(host, plan.move)
-    gets_agent = plan.agent is not None and not layout.unit(AGENT).exists()
+    gets_agent = plan.agent is not None and not strictpath.exists(layout.unit(AGENT))
     if gets_agent and plan.member and encryption.ON not in plan.member.names and not plan.allows_clear_text:
         encryption.check_control_host(host, Addresses(plan.name, plan.address), host.timeout_s)
     host.progress(f"checked this host: {plan.name}, at {plan.address}")
@@ -208,7 +211,7 @@ def prepare(host: Host, plan: Plan) -> None:
 
     An installed host keeps its release until `steer cluster upgrade`.
     """
-    if host.layout.unit(MEMBER).exists() or host.layout.unit(AGENT).exists():
+    if strictpath.exists(host.layout.unit(MEMBER)) or strictpath.exists(host.layout.unit(AGENT)):
         directory = release.in_use(host) or release.install_running(host)
     else:
         directory = release.install_running(host)
@@ -227,7 +230,7 @@ def prepare(host: Host, plan: Plan) -> None:
 def init(host: Host, options: Options) -> dict[str, Any]:
     """Create a cluster on this host, or apply changed options to this control host. Raises InstallError."""
     layout = host.layout
-    if layout.unit(AGENT).exists() and not layout.unit(MEMBER).exists():
+    if strictpath.exists(layout.unit(AGENT)) and not strictpath.exists(layout.unit(MEMBER)):
         raise InstallError("this host is a node of a cluster: run `steer cluster uninstall` before you create another")
     keys = existing_keys(host) or _new_keys(host)
     cluster_name = options.cluster_name or recorded_cluster(host).partition(" ")[0] or DEFAULT_CLUSTER
@@ -274,18 +277,18 @@ def init(host: Host, options: Options) -> dict[str, Any]:
 
 def _creates_cluster(host: Host) -> bool:
     """Whether the defaults are still open. Keys that were put here by hand may belong to a cluster in an external etcd."""
-    if Settings.read(host) or host.layout.unit(MEMBER).exists() or not founding.is_allowed(host):
+    if Settings.read(host) or strictpath.exists(host.layout.unit(MEMBER)) or not founding.is_allowed(host):
         return False
     return founding.is_under_way(host) or not existing_keys(host)
 
 
 def recorded_cluster(host: Host) -> str:
-    return host.layout.cluster_file.read_text().strip() if host.layout.cluster_file.exists() else ""
+    return host.layout.cluster_file.read_text().strip() if strictpath.exists(host.layout.cluster_file) else ""
 
 
 def existing_keys(host: Host) -> dict[str, bytes]:
     pki = PkiFolder(host.layout.pki)
-    return pki.shared_files() if pki.ca_certificate.exists() else {}
+    return pki.shared_files() if strictpath.exists(pki.ca_certificate) else {}
 
 
 def trusted_ca_hashes(host: Host) -> list[str]:

@@ -27,6 +27,7 @@ from node.controlplane.credentials import split_address
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman_cli.machine.jointokens import JoinToken
+from steersman_common import strictpath
 from steersman_common.cluster.relocation import is_own_address
 from steersman_common.network.ipfamilies import host_of
 from steersman_common.network.nat import Addresses
@@ -153,7 +154,7 @@ def _check_join(host: Host, request: Request, flags: Flags) -> None:
         host.warn(f"cannot check for NAT between this host and the others: {error}")
         return
     own = Addresses(request.name, request.address, flags.get("--node-external-ip"))
-    if not host.layout.unit(MEMBER).exists():
+    if not strictpath.exists(host.layout.unit(MEMBER)):
         join.check_nat(host, own, offer, control=False, runs_pods=True)
     join.check_encryption(host, own, offer, [Addresses(*node) for node in request.nodes.items()])
 
@@ -167,7 +168,7 @@ def configure_agent(host: Host, request: Request) -> dict[str, bool]:
     if not request.token and agent.needs_token(host, request.name):
         host.changes.append("join the cluster")
         return {"needs_token": True}
-    if request.token and not host.dry_run and (request.nodes or not host.layout.unit(MEMBER).exists()):
+    if request.token and not host.dry_run and (request.nodes or not strictpath.exists(host.layout.unit(MEMBER))):
         _check_join(host, request, flags)
     if not host.dry_run:  # in check mode, the members have not been upgraded either
         upgradeorder.check(host, host.layout.releases / request.release)
@@ -191,7 +192,7 @@ def apply_agent(host: Host, request: Request) -> None:
         agent.configure(host, flags, request.token, request.pods_cgroup)
         host.remove(host.layout.agent_data / "identity.json")
     agent.apply(host, flags, request.timeout_s)
-    if host.layout.unit(MEMBER).exists():
+    if strictpath.exists(host.layout.unit(MEMBER)):
         with member.connect(host, request.servers) as client:
             agent.label_control_host(host, client, request.name)
 

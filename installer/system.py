@@ -22,6 +22,7 @@ from installer.host import FILES, Host, InstallError, run
 from steersman._cabundles import SYSTEM_BUNDLES
 from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
+from steersman_common import strictpath
 from steersman_common.transport import http2library
 
 MODULES: Final = ("br_netfilter", "nf_conntrack", "nft_chain_nat", "overlay", "vxlan")
@@ -77,7 +78,7 @@ def _missing_optional_packages(*, runs_pods: bool, runs_member: bool) -> list[st
         missing.append("restic")
     if runs_member:
         missing += _missing_http2_library()
-    if not any(Path(bundle).exists() for bundle in SYSTEM_BUNDLES):
+    if not any(strictpath.exists(Path(bundle)) for bundle in SYSTEM_BUNDLES):
         missing.append("ca-certificates")
     if not any(map(packages.find, TIME_DAEMONS)) and not shutil.which("systemd-timesyncd", path=SYSTEMD_PROGRAMS):
         missing.append("chrony")
@@ -101,7 +102,7 @@ def prepare(
 ) -> None:
     """Prepare the host, and record that it belongs to `cluster`. Raises InstallError."""
     # Optional packages are tried only once, so that a host that cannot get them does not ask its mirrors at every run.
-    is_new = not host.layout.cluster_file.exists()
+    is_new = not strictpath.exists(host.layout.cluster_file)
     optional = _missing_optional_packages(runs_pods=runs_pods, runs_member=runs_member) if is_new else []
     install_required(host, runs_pods=runs_pods, optional=optional)
     if is_new and runs_pods:
@@ -127,7 +128,7 @@ def install_required(host: Host, *, runs_pods: bool, optional: Sequence[str] = (
 def update(host: Host, *, runs_pods: bool) -> None:
     """Apply the settings that need no options, also during an upgrade. Raises InstallError."""
     _configure_clock_timer(host)
-    if CHRONY_FILE.exists() and services.is_active("chrony"):
+    if strictpath.exists(CHRONY_FILE) and services.is_active("chrony"):
         _configure_chrony(host)
     if runs_pods:
         _configure_network_managers(host)
@@ -190,14 +191,14 @@ def _configure_kernel(host: Host, modules: Sequence[str], sysctls: Mapping[str, 
 def _configure_network_managers(host: Host) -> None:
     """Tell the installed network managers to ignore the agent's interfaces and routes."""
     etc = host.layout.units.parent.parent
-    if (etc / "systemd/network").is_dir():  # networkd reads this file when it next starts
+    if strictpath.is_dir(etc / "systemd/network"):  # networkd reads this file when it next starts
         host.directory((etc / NETWORKD_FILE).parent)
         host.write(etc / NETWORKD_FILE, (FILES / "networkd.conf").read_text())
     for unit, source, target, reload in (
         ("NetworkManager", "networkmanager.conf", NETWORK_MANAGER_FILE, "nmcli general reload conf"),
         ("systemd-networkd", "networkd.network", NETWORKD_LINKS_FILE, "networkctl reload"),
     ):
-        if (etc / target).parent.is_dir():
+        if strictpath.is_dir((etc / target).parent):
             host.write(etc / target, (FILES / source).read_text(), restart=[unit])
         if host.needs_restart(unit) and not host.dry_run:
             try:
@@ -224,7 +225,7 @@ def _needs_clock_timer() -> bool:
 
     Such machines are often suspended, and may have no time server. Elsewhere, the hardware clock may be in local time.
     """
-    if not VAGRANT_HOME.is_dir() or run("systemd-detect-virt", check=False).strip() not in ("kvm", "qemu"):
+    if not strictpath.is_dir(VAGRANT_HOME) or run("systemd-detect-virt", check=False).strip() not in ("kvm", "qemu"):
         return False
     try:
         return abs(int(HARDWARE_CLOCK.read_text()) - SystemClock().now().timestamp()) < MAX_HARDWARE_CLOCK_OFFSET_S
@@ -241,7 +242,7 @@ def _configure_clock_timer(host: Host) -> None:
         for path in (service, timer):
             host.write(path, (FILES / path.name).read_text(), restart=[CLOCK])
     else:
-        if timer.exists() and host.change(f"disable {timer.name}"):
+        if strictpath.exists(timer) and host.change(f"disable {timer.name}"):
             run("systemctl", "disable", "--quiet", "--now", timer.name)
         for path in (timer, service):
             host.remove(path, restart=[CLOCK])
@@ -253,7 +254,7 @@ def _configure_clock_timer(host: Host) -> None:
 def _configure_chrony(host: Host) -> None:
     if packages.find("chronyd") is None or any(map(packages.find, TIME_DAEMONS[1:])):
         return
-    unit = "chrony" if CHRONY_FILE.parent.is_dir() else "chronyd"  # Debian's, or Fedora's
+    unit = "chrony" if strictpath.is_dir(CHRONY_FILE.parent) else "chronyd"  # Debian's, or Fedora's
     if services.properties(unit)["LoadState"] != "loaded" or services.is_active("systemd-timesyncd"):
         return
     host.directory(drop_ins := host.layout.units / f"{unit}.service.d")

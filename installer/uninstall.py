@@ -6,7 +6,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout, suppress
 from enum import StrEnum, auto
-from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -24,6 +23,7 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
+from steersman_common import strictpath
 from steersman_common.volumes import failover
 from steersman_storage.errors import OperationError
 
@@ -53,7 +53,7 @@ class Journal(msgspec.Struct, frozen=True):
 
 def _unfinished(host: Host) -> Journal | None:
     path = host.layout.uninstall_journal
-    if not path.exists() or services.is_active(MEMBER):
+    if not strictpath.exists(path) or services.is_active(MEMBER):
         return None
     return msgspec.json.decode(path.read_bytes(), type=Journal)
 
@@ -61,12 +61,12 @@ def _unfinished(host: Host) -> Journal | None:
 def is_installed(host: Host) -> bool:
     layout = host.layout
     paths = (layout.unit(MEMBER), layout.unit(AGENT), layout.cluster_file, layout.pki, layout.member_data)
-    return any(map(Path.exists, (*paths, layout.first_start, layout.uninstall_journal, layout.releases)))
+    return any(map(strictpath.exists, (*paths, layout.first_start, layout.uninstall_journal, layout.releases)))
 
 
 def volumes(host: Host) -> list[str]:
     """The names of the local volumes and failover copies on this host's disk. Either may be the last copy."""
-    entries = host.layout.volumes.iterdir() if host.layout.volumes.is_dir() else ()
+    entries = host.layout.volumes.iterdir() if strictpath.is_dir(host.layout.volumes) else ()
     names = {entry.name.partition(".")[0] for entry in entries if entry.name != "lost+found"} - {""}
     for image in host.layout.volumes.glob(f".pvc-*{failover.SUFFIX}.img"):
         names.add(f"{image.name.split('.')[1]} (failover copy)")
@@ -172,7 +172,7 @@ def _leave(host: Host, effect: Effect, timeout_s: float, *, force: bool) -> Jour
         with attempt(f"{name} could not leave the cluster", remedy):
             _remove_member_and_node(host, flags, agent_flags)
             effect = Effect.LEAVES
-    cluster = layout.cluster_file.read_text().split()[0] if layout.cluster_file.exists() else ""
+    cluster = layout.cluster_file.read_text().split()[0] if strictpath.exists(layout.cluster_file) else ""
     userconfig.remove(host, cluster, member.server_url(flags), member.local_server_url(flags))
     return Journal(name, effect, host.warnings)
 

@@ -13,6 +13,7 @@ from installer.flags import Flag, Flags
 from installer.host import FILES, InstallError, Layout
 from node.checks.servers import Server
 from steersman._interfaces import with_host
+from steersman_common import strictpath
 from steersman_common.cluster.relocation import Location
 from steersman_common.network.ipfamilies import host_of
 
@@ -143,7 +144,7 @@ def at_address(flags: Flags, address: str) -> Flags:
 
 def _installed(layout: Layout, unit: str) -> tuple[Path, Flags] | None:
     path = layout.unit(unit)
-    return command_of(path.read_text()) if path.exists() else None
+    return command_of(path.read_text()) if strictpath.exists(path) else None
 
 
 def installed_layout(default: Layout) -> Layout:

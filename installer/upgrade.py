@@ -34,6 +34,7 @@ from steersman.clock import SystemClock, parse_time, rfc3339
 from steersman.errors import ApiError
 from steersman.types import Lease, Node
 from steersman_cli.machine import sshcommand
+from steersman_common import strictpath
 from steersman_common.cluster import versions
 from steersman_common.cluster.voters import unhealthy_voters
 from steersman_common.network.ipfamilies import canonical, host_of
@@ -72,11 +73,11 @@ def installed_servers(host: Host) -> dict[str, Flags]:
 def _unfinished(host: Host) -> Journal | None:
     """The journal, unless a release that it needs has since been deleted."""
     layout = host.layout
-    if not layout.upgrade_journal.exists():
+    if not strictpath.exists(layout.upgrade_journal):
         return None
     journal = msgspec.json.decode(layout.upgrade_journal.read_bytes(), type=Journal)
     names = (journal.origin, journal.target)
-    return journal if all((layout.releases / name / packing.VERSION_FILE).exists() for name in names) else None
+    return journal if all(strictpath.exists(layout.releases / name / packing.VERSION_FILE) for name in names) else None
 
 
 def require_supported(host: Host, target: str) -> None:
@@ -91,7 +92,7 @@ def require_supported(host: Host, target: str) -> None:
 def previous_release(host: Host) -> Path:
     if journal := _unfinished(host):
         return host.layout.releases / (journal.target if journal.is_rollback else journal.origin)
-    if not host.layout.previous.exists():
+    if not strictpath.exists(host.layout.previous):
         raise InstallError("this host has no previous release: pass the archive of the release to go back to")
     return host.layout.releases / host.layout.previous.resolve().name
 
@@ -106,7 +107,7 @@ def _plan(host: Host, servers: dict[str, Flags], target: str, *, rollback: bool)
         return msgspec.structs.replace(journal, target=target)
     if layout.current.resolve().name != target:
         saved.save(host, layout.current.resolve())
-    previous = layout.previous.resolve().name if layout.previous.exists() else ""
+    previous = layout.previous.resolve().name if strictpath.exists(layout.previous) else ""
     return Journal(layout.current.resolve().name, target, rollback, previous)
 
 

@@ -32,10 +32,10 @@ from steersman_common.images.transport import Endpoint
 
 MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"
 INDEX_TYPE = "application/vnd.oci.image.index.v1+json"
-LOADER_CACHE: Final = Path("/etc/ld.so.cache")
 CONFIG_TYPE = "application/vnd.oci.image.config.v1+json"
 LAYER_TYPE = "application/vnd.oci.image.layer.v1.tar+gzip"
 ARCHITECTURE = Platform.local().architecture
+LOADER_CACHE = Path("/etc/ld.so.cache")
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ from control.ca.certificates import CertificateAuthority, CertificateError, Cert
 from control.store.encryption import EncryptionKey
 from steersman._files import open_atomically
 from steersman.clock import Clock
+from steersman_common import strictpath
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +74,8 @@ class PkiFolder:
         """The files that are the same on all members, by name. Raises CertificateError."""
         optional = (self.encryption_keys, self.rotation_keys, self.path / service_account_keys.FILE)
         return {
-            path.name: self.read(path) for path in (self.ca_certificate, self.ca_key, *filter(Path.exists, optional))
+            path.name: self.read(path)
+            for path in (self.ca_certificate, self.ca_key, *filter(strictpath.exists, optional))
         }
 
     def read(self, path: Path) -> bytes:
@@ -95,7 +97,7 @@ def create_ca(folder: Path, clock: Clock) -> CertificateAuthority:
     files = PkiFolder(folder)
     authority, pair = CertificateAuthority.create(clock)
     contents = {files.ca_certificate: pair.certificate, files.ca_key: pair.key}
-    if not files.encryption_keys.exists():
+    if not strictpath.exists(files.encryption_keys):
         contents[files.encryption_keys] = encryption_keys.encode([encryption_keys.new_key()])
     write_new(contents)
     return authority
@@ -152,7 +154,7 @@ def renew_user(certificate: Path, ca_folder: Path, clock: Clock) -> bytes:
 
 def write_new(contents: dict[Path, bytes]) -> None:
     """Write files that must not exist yet, all or none, readable only by the owner. Raises CertificateError."""
-    existing = [str(path) for path in contents if path.exists()]
+    existing = [str(path) for path in contents if strictpath.exists(path)]
     if existing:
         raise CertificateError(f"refusing to overwrite {', '.join(existing)}: choose another directory")
     written: list[Path] = []
@@ -174,7 +176,7 @@ def change_keys(folder: Path, copies: Sequence[Path], *, rotate: bool = False, d
     Creates the first key if there is none. Raises CertificateError.
     """
     files = PkiFolder(folder)
-    if not files.encryption_keys.exists():
+    if not strictpath.exists(files.encryption_keys):
         write_new({files.encryption_keys: encryption_keys.encode([encryption_keys.new_key()])})
     keys = before = files.keys()
     if rotate:
@@ -198,7 +200,7 @@ def change_account_keys(folder: Path, copies: Sequence[Path], *, rotate: bool = 
     """
     path = folder / service_account_keys.FILE
     try:
-        content = path.read_bytes() if path.exists() else b""
+        content = path.read_bytes() if strictpath.exists(path) else b""
         if rotate:
             content = service_account_keys.rotated(content)
         if content:
@@ -217,7 +219,7 @@ def replace(path: Path, content: bytes, like: os.stat_result | None = None) -> N
     """
     mode = like.st_mode & 0o777 if like else 0o600
     ca_key = PkiFolder(path.parent).ca_key
-    owner_source = like or (ca_key.stat() if os.geteuid() == 0 and ca_key.exists() else None)
+    owner_source = like or (ca_key.stat() if os.geteuid() == 0 and strictpath.exists(ca_key) else None)
     owner = (owner_source.st_uid, owner_source.st_gid) if owner_source else None
     with open_atomically(path, mode, durable=True, owner=owner) as file:
         file.write(content)

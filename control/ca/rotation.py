@@ -23,6 +23,7 @@ from control.ca import files
 from control.ca.certificates import CertificateAuthority, CertificateError, pem_blocks
 from control.ca.files import PkiFolder
 from steersman.clock import Clock
+from steersman_common import strictpath
 
 Step = Literal["start", "switch", "finish"]
 
@@ -108,7 +109,7 @@ def _switch(pki: PkiFolder, authority: CertificateAuthority, clock: Clock) -> No
 
 def _renew_administrator(pki: PkiFolder, clock: Clock) -> None:
     administrator = pki.path / "admin.crt"
-    if administrator.exists() and not pki.authority(clock).is_signer_of(pki.read(administrator)):
+    if strictpath.exists(administrator) and not pki.authority(clock).is_signer_of(pki.read(administrator)):
         files.renew_user(administrator, pki.path, clock)
 
 
@@ -130,7 +131,7 @@ def _finish(pki: PkiFolder, authority: CertificateAuthority, clock: Clock, *, fo
 def _copy(source: PkiFolder, target: PkiFolder) -> None:
     like = target.ca_key.stat()
     for path in (source.rotation_keys, source.ca_certificate, source.ca_key):
-        if path.exists():
+        if strictpath.exists(path):
             files.replace(target.path / path.name, source.read(path), like=like)
         else:
             with suppress(FileNotFoundError):

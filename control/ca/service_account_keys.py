@@ -31,6 +31,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from jwt.algorithms import ECAlgorithm, RSAAlgorithm
 
 from control.ca.certificates import CertificateError, pem_blocks
+from steersman_common import strictpath
 
 log = logging.getLogger("control.ca")
 
@@ -158,12 +159,12 @@ def load(folder: Path) -> ServiceAccountKeys:
     """Load the keys of a PKI directory. Raises CertificateError."""
     try:
         derived_key = derived((folder / "ca.key").read_bytes())
-        rotating = (folder / CA_ROTATION_FILE).read_bytes() if (folder / CA_ROTATION_FILE).exists() else b""
+        rotating = (folder / CA_ROTATION_FILE).read_bytes() if strictpath.exists(folder / CA_ROTATION_FILE) else b""
     except OSError as error:
         raise CertificateError(f"cannot read {error.filename}: {error.strerror}") from None
     rotation_keys = [derived(key).public_key() for key in pem_blocks(rotating)]
     path = folder / FILE
-    if not path.exists():
+    if not strictpath.exists(path):
         return ServiceAccountKeys(derived_key, rotation_keys)
     try:
         keys = parse(path.read_bytes(), str(path))

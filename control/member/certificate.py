@@ -16,6 +16,7 @@ from control.config.member import ConfigError
 from steersman._validity import validity_of_pem
 from steersman._wallclock import Alarm
 from steersman.clock import Clock, rfc3339
+from steersman_common import strictpath
 
 log = logging.getLogger("control.certificate")
 
@@ -87,7 +88,7 @@ def ensure_valid(pki: PkiFolder, name: str, clock: Clock) -> None:
             f"{pki.certificate} was issued to {user!r}, not to member {name}: give this member its own --pki-dir"
         )
     try:
-        if pki.ca_key.exists() and not pki.authority(clock).is_signer_of(pem):
+        if strictpath.exists(pki.ca_key) and not pki.authority(clock).is_signer_of(pem):
             replace_member(pki, name, server_names(pem), clock)
             log.warning("the certificate of member %s was from another CA, and was replaced", name)
             return
@@ -96,7 +97,7 @@ def ensure_valid(pki: PkiFolder, name: str, clock: Clock) -> None:
     if expires > clock.now():
         return
     problem = f"{pki.certificate} expired on {expires:%Y-%m-%d} and cannot be renewed"
-    if not pki.ca_key.exists():
+    if not strictpath.exists(pki.ca_key):
         raise ConfigError(f"{problem} without the CA's key: copy ca.key from another member to {pki.path}")
     try:
         renew_member(pki, name, server_names(pem), clock)

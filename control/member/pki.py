@@ -14,6 +14,7 @@ from control.ca import files, rotation
 from control.ca.certificates import CertificateError, load_certificate
 from control.member.offline import fail
 from steersman.clock import SystemClock, rfc3339
+from steersman_common import strictpath
 
 _dir_option = partial(click.option, "--dir", "folder", required=True, type=click.Path(path_type=Path))
 _copy_to_option = partial(
@@ -104,7 +105,7 @@ def pki_renew(certificate: Path, ca_dir: Path | None, output: str) -> None:
     Examples:
       steer-control pki renew users/alice.crt --ca-dir ca
     """
-    if ca_dir is None and not files.PkiFolder(certificate.parent).ca_key.exists():
+    if ca_dir is None and not strictpath.exists(files.PkiFolder(certificate.parent).ca_key):
         fail(f"{certificate.parent} has no ca.key: run this on a control host, with --ca-dir set to its --pki-dir")
     renewed = _attempt(lambda: files.renew_user(certificate, ca_dir or certificate.parent, SystemClock()))
     expires = load_certificate(renewed, str(certificate)).not_valid_after_utc

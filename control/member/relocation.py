@@ -15,6 +15,7 @@ from control.member.certificate import ensure_valid
 from control.raft.interface import RaftError
 from control.raft.node import RaftNode
 from steersman.clock import Clock
+from steersman_common import strictpath
 from steersman_common.cluster.relocation import POLL_S, Location, member_host
 from steersman_common.network.ipfamilies import canonical
 
@@ -50,7 +51,7 @@ def drop_former_addresses(location: Location, config: MemberConfig, clock: Clock
     """
     pki = PkiFolder(config.pki_dir)
     former = location.former_addresses()
-    if not former or not pki.ca_key.exists():
+    if not former or not strictpath.exists(pki.ca_key):
         return
     former.discard(canonical(config.api_address))
     with suppress(FileNotFoundError, msgspec.MsgspecError):

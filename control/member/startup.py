@@ -16,13 +16,14 @@ from control.config.member import ConfigError, MemberConfig
 from control.store.encryption import EncryptionKey
 from steersman.clock import Clock, Entropy
 from steersman.texts import read_text
+from steersman_common import strictpath
 
 
 def encryption_keys(pki: PkiFolder, config: MemberConfig) -> Sequence[EncryptionKey]:
     """Load the encryption keys. Even with encryption off, they are needed to read data that was encrypted earlier.
     Raises CertificateError.
     """
-    if not config.encrypt and not pki.encryption_keys.exists():
+    if not config.encrypt and not strictpath.exists(pki.encryption_keys):
         return ()
     try:
         return pki.keys()

@@ -37,6 +37,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from control.store.interface import Check, Event, KeyValue, StoreError, Txn
 from steersman.clock import Entropy
+from steersman_common import strictpath
 
 MAGIC: Final = b"\x00st1"
 KEY_BYTES: Final = 32
@@ -229,7 +230,7 @@ def key_ids_on_disk(folder: Path, identities: Sequence[str], skipped: str = "") 
     used_ids: set[str] = set()
     for path in sorted(folder.rglob("*")):
         try:
-            if not path.is_file() or path.parent.name == skipped:
+            if not strictpath.is_file(path) or path.parent.name == skipped:
                 continue
             with path.open("rb") as file:
                 tail = b""

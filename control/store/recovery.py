@@ -45,6 +45,7 @@ from control.store.interface import StoreError
 from control.store.mvcc import Mvcc
 from control.store.rebase import rebase
 from steersman._files import sync_directory
+from steersman_common import strictpath
 
 LOG, NEW_LOG, REPLACED_LOG, KEPT_LOG = "raft", "raft.new", "raft.replaced", "raft.before-"  # in a data directory
 MAX_LISTED_WRITES: Final = 20  # uncommitted writes that are listed one by one
@@ -136,7 +137,7 @@ class ReadOnlyFiles:
         )
 
     def open(self, name: str, *, create: bool = True) -> File:
-        if (self._folder / name).exists():
+        if strictpath.exists(self._folder / name):
             return _ReadOnlyFile(self._folder / name)
         if not create:
             raise FileNotFoundError(errno.ENOENT, "No such file", name)
@@ -164,7 +165,7 @@ def inspect(data_dir: Path) -> InspectedLog:
     files = ReadOnlyFiles(folder)
     with ExitStack() as stack:
         try:
-            if (folder / "LOCK").exists():
+            if strictpath.exists(folder / "LOCK"):
                 stack.callback(files.lock().close)
             wal = Wal(files)
             stored = wal.open(Membership())
@@ -280,9 +281,9 @@ def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path |
     finish_replacement(data_dir)
     log, new_log = data_dir / LOG, data_dir / NEW_LOG
     with ExitStack() as stack:
-        if (log / "LOCK").exists():
+        if strictpath.exists(log / "LOCK"):
             stack.callback(ReadOnlyFiles(log).lock().close)
-        if new_log.exists():  # left by an interrupted attempt
+        if strictpath.exists(new_log):  # left by an interrupted attempt
             shutil.rmtree(new_log)
         files = OsFiles(new_log)
         mark_format(files)
@@ -292,7 +293,7 @@ def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path |
             for path in (*new_log.iterdir(), new_log):
                 os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
         sync_directory(data_dir)
-        if log.exists():
+        if strictpath.exists(log):
             _rename(log, REPLACED_LOG)
         else:
             _rename(new_log, LOG)
@@ -301,19 +302,19 @@ def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path |
 
 def finish_replacement(data_dir: Path) -> Path | None:
     """Complete the renames of `begin`, if it has started them. Returns where the old log is kept. Raises OSError."""
-    if not (data_dir / REPLACED_LOG).exists():
+    if not strictpath.exists(data_dir / REPLACED_LOG):
         return None
-    if not (data_dir / LOG).exists():
+    if not strictpath.exists(data_dir / LOG):
         _rename(data_dir / NEW_LOG, LOG)
     return set_aside(data_dir, REPLACED_LOG)
 
 
 def set_aside(data_dir: Path, name: str = LOG) -> Path | None:
     """Keep a stopped member's log under a new name, which is returned. Raises OSError."""
-    if not (data_dir / name).exists():
+    if not strictpath.exists(data_dir / name):
         return None
     names = (f"{KEPT_LOG}{number}" for number in itertools.count(len(kept_logs(data_dir)) + 1))
-    return _rename(data_dir / name, next(kept for kept in names if not (data_dir / kept).exists()))
+    return _rename(data_dir / name, next(kept for kept in names if not strictpath.exists(data_dir / kept)))
 
 
 def kept_logs(data_dir: Path) -> list[Path]:
@@ -341,7 +342,7 @@ def restore(data_dir: Path, members: dict[str, str], cluster_id: str, origin: st
         SnapshotDamagedError, OSError.
     """
     finish_replacement(data_dir)
-    if (data_dir / LOG).exists():
+    if strictpath.exists(data_dir / LOG):
         raise RecoveryError(
             f"{data_dir} already contains a Raft log: move {data_dir / LOG} aside. Leave the rest of the directory, "
             "which has the cluster's images and the scheduled snapshots"

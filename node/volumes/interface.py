@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from steersman_common import strictpath
+
 
 class VolumeError(Exception):
     """The volume named `volume` cannot be set up. The message uses the kubelet's wording."""
@@ -23,7 +25,7 @@ class AttachLimitExceeded(VolumeWaits):
 
 def make_directory(path: Path, below: Path) -> None:
     """Create a world-readable directory, and any missing parents under `below`."""
-    if path != below and not path.is_dir():
+    if path != below and not strictpath.is_dir(path):
         make_directory(path.parent, below)
         path.mkdir()
         path.chmod(0o755)

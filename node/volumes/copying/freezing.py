@@ -21,6 +21,7 @@ from node.volumes.copying import freezer
 from node.volumes.copying.pauses import Pauses
 from steersman._files import write_atomically
 from steersman.clock import SystemClock
+from steersman_common import strictpath
 
 NOTE_PREFIX: Final = ".frozen-"
 HELD_NOTE: Final = (
@@ -57,7 +58,7 @@ def cgroup_target(cgroup: str) -> Path | None:
     """The target that freezes all processes of a cgroup. None: the cgroup does not exist, or has no freezer."""
     relative = cgroup.lstrip("/")
     candidates = (CGROUP_ROOT / "freezer" / relative / freezer.CGROUP_V1, CGROUP_ROOT / relative / freezer.CGROUP_V2)
-    return next(filter(Path.exists, candidates), None)
+    return next(filter(strictpath.exists, candidates), None)
 
 
 @contextmanager

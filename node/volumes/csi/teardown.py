@@ -17,6 +17,7 @@ from node.host.isolation import InThread, Sleep
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi.driver import Drivers
 from node.volumes.csi.records import Records, VolumeKey, VolumeRecord
+from steersman_common import strictpath
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.sources import ConfigError
@@ -154,7 +155,7 @@ def _remove_empty(place: Path, top: Path) -> None:
     """Remove a volume's mount point and its empty parents below `top`. Mounted or non-empty directories stay."""
     try:
         with suppress(FileNotFoundError):
-            place.rmdir() if place.is_dir() else place.unlink()
+            place.rmdir() if strictpath.is_dir(place) else place.unlink()
     except OSError as error:
         log.warning("cannot remove %s: %s", place, error)
     with suppress(OSError):

@@ -17,6 +17,7 @@ from typing import Final
 
 from node.host.commands import run
 from node.volumes.diskimages.diskimage import MEBIBYTE
+from steersman_common import strictpath
 
 SYSFS: Final = Path("/sys/fs/btrfs")
 LAST_SUPERBLOCK: Final = range(256 << 30, (256 << 30) + 4096)  # the other two are within the smallest size of a resize
@@ -54,7 +55,7 @@ class FileSystem:
         self._allocation = SYSFS / self.id / "allocation" / "mixed"
 
     def is_on(self, device: str) -> bool:
-        return bool(device) and (SYSFS / self.id / "devices" / Path(device).name).exists()
+        return bool(device) and strictpath.exists(SYSFS / self.id / "devices" / Path(device).name)
 
     def size(self) -> int:
         """Return the present size. The superblock has it only after the next commit."""

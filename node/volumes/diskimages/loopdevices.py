@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from node.host import mounts
+from steersman_common import strictpath
 
 CONTROL: Final = Path("/dev/loop-control")
 SECTOR_BYTES: Final = 512  # partition tables and applications with direct I/O rely on it, so it must never grow
@@ -85,7 +86,7 @@ def is_mounted(image: Path) -> bool:
     """Whether an image's file system is mounted, in any mount namespace. Raises OSError."""
     if not (device := Path(device_of(image)).name):
         return False
-    return Path("/proc/fs/ext4", device).exists() or any(Path("/sys/fs/btrfs").glob(f"*/devices/{device}"))
+    return strictpath.exists(Path("/proc/fs/ext4", device)) or any(Path("/sys/fs/btrfs").glob(f"*/devices/{device}"))
 
 
 @contextmanager
@@ -132,7 +133,7 @@ def _free_device() -> Path:
     """Return an unused loop device. A container's /dev lacks the devices that are newer than the container."""
     with CONTROL.open("r+b", buffering=0) as control:
         device = Path(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}")
-    if not device.exists():
+    if not strictpath.exists(device):
         major, minor = map(int, Path("/sys/block", device.name, "dev").read_text(encoding="utf-8").split(":"))
         with suppress(FileExistsError):
             os.mknod(device, stat.S_IFBLK | 0o600, os.makedev(major, minor))

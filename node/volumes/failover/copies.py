@@ -36,6 +36,7 @@ from node.volumes.records import inventory, provisioned, replaced, staging
 from node.volumes.space.room import Allowance, Room
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy, rfc3339
+from steersman_common import strictpath
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.failover import ORPHANED_COPY, SUFFIX, FailoverCopy
 from steersman_common.volumes.listing import lineage_in
@@ -75,7 +76,11 @@ def _record_file(path: Path) -> Path:
 def read(path: Path) -> Record | None:
     """Return the record of the failover copy for a volume's path, or None if there is no complete copy."""
     try:
-        return msgspec.json.decode(_record_file(path).read_bytes(), type=Record) if _image(path).exists() else None
+        return (
+            msgspec.json.decode(_record_file(path).read_bytes(), type=Record)
+            if strictpath.exists(_image(path))
+            else None
+        )
     except FileNotFoundError:
         return None
     except msgspec.DecodeError as error:
@@ -105,7 +110,7 @@ def make_room(volume: PersistentVolume, notes: Path, room: Room, *, is_doubled: 
     path, size = provisioned.path_of(volume), provisioned.size_of(volume) * (2 if is_doubled else 1)
     image, is_reserved = _image(path), provisioned.requires_reservation(volume)
     with provisioned.lock_at(path):
-        if image.exists():
+        if strictpath.exists(image):
             with suppress(OSError):  # the copy does not depend on it
                 _copy(path).follow_reservation(is_reserved=is_reserved)
             if _copy(path).holds(size) and not (is_reserved and diskimage.unallocated(image)):
@@ -125,8 +130,8 @@ def _create_or_grow(path: Path, size: int, allowance: Allowance, *, is_reserved:
     copy = _copy(path)
     image = copy.image
     if is_reserved:
-        allowance.check(btrfs.image_size(size) - (diskimage.allocated(image) if image.exists() else 0))
-    if not image.exists():
+        allowance.check(btrfs.image_size(size) - (diskimage.allocated(image) if strictpath.exists(image) else 0))
+    if not strictpath.exists(image):
         _record_file(path).unlink(missing_ok=True)
         sync_directory(path.parent)
         copy.create(size)
@@ -220,7 +225,7 @@ def promote(volume: PersistentVolume, notes: Path) -> None:
         has_image = layouts.unopened_at(path).kind == local.IMAGE
         if has_image and provisioned.read_description(path).get("uid") == volume.uid:
             return
-        if has_image or (path.is_dir() and any(path.iterdir())):
+        if has_image or (strictpath.is_dir(path) and any(path.iterdir())):
             replaced.move_data(path, replaced.new_place(volume, notes, goes_to_trash=False))
         record = read(path)
         if record is not None and record.copy.epoch == annotations[failover.PROMOTE]:
@@ -283,7 +288,7 @@ def demote(volume: PersistentVolume, old_uid: str) -> None:
     path = provisioned.path_of(volume)
     with provisioned.lock_at(path):
         description = provisioned.read_description(path)
-        if _image(path).exists() or description.get("uid") != old_uid:
+        if strictpath.exists(_image(path)) or description.get("uid") != old_uid:
             return
         layout = layouts.at(path)
         if not isinstance(layout, BtrfsImage):

@@ -18,6 +18,7 @@ from typing import Final
 
 from node.volumes.files import seenmounts
 from steersman._files import write_atomically
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import mountpoints
 
@@ -51,7 +52,7 @@ def remember(directory: Path, notes: Path) -> None:
 
 def is_known(directory: Path, notes: Path) -> bool:
     """Whether the agent has seen data in a directory of this host's own disks."""
-    return _note(directory, notes).exists()
+    return strictpath.exists(_note(directory, notes))
 
 
 def is_empty(directory: Path) -> bool:

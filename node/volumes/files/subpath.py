@@ -17,12 +17,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from node.host import mounts as kernel
+from steersman_common import strictpath
 
 
 def bind_mount(top: Path, parts: Iterable[str], place: Path, flags: int = 0) -> Path:
     """Bind-mount a subPath of `top` at `place`, replacing the mount of an earlier attempt. Raises OSError."""
     kernel.unmount(place)
-    if place.is_dir():
+    if strictpath.is_dir(place):
         place.rmdir()
     place.unlink(missing_ok=True)
     place.parent.mkdir(parents=True, exist_ok=True)

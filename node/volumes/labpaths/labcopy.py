@@ -19,6 +19,7 @@ from typing import Final
 
 from node.host import mounts as kernel
 from node.volumes.files import subpath
+from steersman_common import strictpath
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +31,7 @@ PENDING: Final = "pending"  # a file while it is copied
 def make_parents(path: Path, directory: Path) -> None:
     """Create those parents of `path` that the machine has, with `directory` as their root. Raises OSError."""
     for parent in reversed(path.parents):
-        if not parent.is_dir():
+        if not strictpath.is_dir(parent):
             return
         own = directory / parent.relative_to(parent.anchor)
         if not os.path.lexists(own):
@@ -53,13 +54,13 @@ def copy(source: Path, target: Path, left_out: Collection[Path], scratch: Path) 
 
     `scratch` is a directory on the file system of `target`.
     """
-    if not source.is_dir():
+    if not strictpath.is_dir(source):
         _copy_file(source, target, scratch)
     else:
         _copy_directory(source, target)
         for path in _contents(source, left_out):
             own = target / path.relative_to(source)
-            if own.parent.resolve() != own.parent or not own.parent.is_dir():
+            if own.parent.resolve() != own.parent or not strictpath.is_dir(own.parent):
                 continue  # the node has something else in the parent's place
             with suppress(FileNotFoundError):  # the machine has deleted it since
                 if not stat.S_ISDIR(path.lstat().st_mode):

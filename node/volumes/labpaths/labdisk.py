@@ -33,6 +33,7 @@ from node.host import mounts as kernel
 from node.volumes.labpaths import labcopy
 from node.volumes.sources import handmade
 from steersman._files import write_atomically
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.mountpoints import unescaped
 
@@ -117,12 +118,19 @@ class LabDisk:
         sources = {}
         for inner in _outermost_below(top, view.staying if is_on_node else view.written):
             source = view.place(inner)
-            if not source.exists() or _is_within(inner, _kernel_paths()):
+            if not strictpath.exists(source) or _is_within(inner, _kernel_paths()):
                 continue
             if is_on_node and view.on_node(inner) not in view.mount_points:  # a Bidirectional mount leaves one there
-                labcopy.make_mount_point(view.on_node(top), inner.relative_to(top), is_directory=source.is_dir())
+                labcopy.make_mount_point(
+                    view.on_node(top), inner.relative_to(top), is_directory=strictpath.is_dir(source)
+                )
                 sources[inner.relative_to(top)] = source
-            elif not is_on_node and source != inner and inner.exists() and inner.is_dir() == source.is_dir():
+            elif (
+                not is_on_node
+                and source != inner
+                and strictpath.exists(inner)
+                and strictpath.is_dir(inner) == strictpath.is_dir(source)
+            ):
                 sources[inner.relative_to(top)] = source
         return sources
 

@@ -24,6 +24,7 @@ from node.volumes.layouts.directory import Directory
 from node.volumes.layouts.ext4 import Ext4Image
 from node.volumes.layouts.image import DiskImage, FileSystemImage
 from node.volumes.layouts.layout import GrowthError, InUseError, Layout
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover
 from steersman_common.volumes.local import RESERVED, SIZE, WATCHED
@@ -47,7 +48,7 @@ __all__ = [
 
 def unopened_at(path: Path) -> Directory | BlockImage:
     """Return the data at a path, to find, measure, rename or delete it. An image is not read, and passes for raw."""
-    return BlockImage(path) if diskimage.image_at(path).exists() else Directory(path)
+    return BlockImage(path) if strictpath.exists(diskimage.image_at(path)) else Directory(path)
 
 
 def at(path: Path, *, is_block: bool = False) -> Layout:
@@ -61,7 +62,7 @@ def at(path: Path, *, is_block: bool = False) -> Layout:
 
 def inferred_at(path: Path) -> Layout:
     """Like `at`, for data whose volume mode is not recorded. Only a file system has a mount point."""
-    found = at(path, is_block=not path.is_dir())
+    found = at(path, is_block=not strictpath.is_dir(path))
     if isinstance(found, Ext4Image) and not superblock.read(found.image).ext4:
         return BlockImage(path)
     return found

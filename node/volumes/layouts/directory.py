@@ -12,6 +12,7 @@ from node.volumes.files import quota
 from node.volumes.files.extents import Extent
 from node.volumes.files.usage import tree_size
 from node.volumes.layouts.layout import Layout
+from steersman_common import strictpath
 from steersman_common.volumes.local import DIRECTORY
 
 NO_LIMIT_BYTES: Final = 1 << 50  # a quota of 0 would mark its project ID as free
@@ -50,12 +51,12 @@ class Directory(Layout):
         """Nothing was mounted."""
 
     def grow(self, size: int) -> None:
-        if self.path.exists() and quota.is_limited(self.path):
+        if strictpath.exists(self.path) and quota.is_limited(self.path):
             quota.limit(self.path, size)
 
     def rename(self, new_path: Path) -> None:
         mounts.unmount(self.path)  # an image that was deleted may still be mounted
-        if self.path.exists():
+        if strictpath.exists(self.path):
             self.path.rename(new_path)
 
     def disk_usage(self, shared: list[Extent] | None = None) -> tuple[int, int]:

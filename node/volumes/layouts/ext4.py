@@ -28,6 +28,7 @@ from node.volumes.diskimages.diskimage import BLOCK, MEBIBYTE
 from node.volumes.layouts import superblock
 from node.volumes.layouts.image import FileSystemImage, remove_mount_point
 from node.volumes.layouts.layout import GrowthError
+from steersman_common import strictpath
 
 CAP_SYS_RESOURCE: Final = 24
 LOST_AND_FOUND: Final = "lost+found"  # databases treat a non-empty directory as in use
@@ -116,7 +117,7 @@ class Ext4Image(FileSystemImage):
         self._mount_device(options)
         # e2fsck recreates lost+found with one block, so a larger one comes from mkfs and marks a new file system.
         lost_and_found = self.path / LOST_AND_FOUND
-        self._remove_lost_and_found(is_new=lost_and_found.is_dir() and lost_and_found.stat().st_size > BLOCK)
+        self._remove_lost_and_found(is_new=strictpath.is_dir(lost_and_found) and lost_and_found.stat().st_size > BLOCK)
 
     def _mount_device(self, options: str) -> None:
         """The kernel may find damage even in an image that is marked as clean."""
@@ -134,7 +135,7 @@ class Ext4Image(FileSystemImage):
     def _remove_lost_and_found(self, *, is_new: bool) -> None:
         """If `is_new` is set and the volume is unchanged since mkfs, first make it world-writable."""
         lost_and_found = self.path / LOST_AND_FOUND
-        if not lost_and_found.is_dir():
+        if not strictpath.is_dir(lost_and_found):
             return
         root = self.path.stat()
         has_first_mode = (root.st_uid, root.st_mode & 0o7777) == (0, 0o755)

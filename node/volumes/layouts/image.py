@@ -20,6 +20,7 @@ from node.volumes.diskimages import diskimage, loopdevices
 from node.volumes.files.extents import Extent
 from node.volumes.files.usage import file_size
 from node.volumes.layouts.layout import GrowthError, InUseError, Layout
+from steersman_common import strictpath
 from steersman_common.volumes.local import IMAGE
 
 
@@ -61,7 +62,7 @@ class DiskImage(Layout):
     def rename(self, new_path: Path) -> None:
         self.release()
         self.image.rename(diskimage.image_at(new_path))
-        if self.path.exists():
+        if strictpath.exists(self.path):
             self.path.rename(new_path)
 
     def disk_usage(self, shared: list[Extent] | None = None) -> tuple[int, int]:

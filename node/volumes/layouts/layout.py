@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from node.volumes.files.extents import Extent
+from steersman_common import strictpath
 
 
 class InUseError(OSError):
@@ -68,7 +69,7 @@ class Layout(ABC):
 
     def has_content(self) -> bool:
         """Whether anything has been stored in a mounted volume."""
-        return self.path.is_dir() and any(self.path.iterdir())
+        return strictpath.is_dir(self.path) and any(self.path.iterdir())
 
     def enforces_size(self) -> bool:
         """Whether the kernel limits a mounted volume to its size, and so also knows how much of it is used."""

@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node.volumes.interface import make_directory
+from steersman_common import strictpath
 from steersman_common.kubelet.payload import File, Payload
 
 DATA, DATA_NEW = "..data", "..data_tmp"
@@ -46,7 +47,7 @@ def _switch_to(directory: Path, files: Payload, version: str, group: int | None)
             os.chown(path, -1 if file.user is None else file.user, -1 if group is None else group)
     make_directory(data, data.parent)
     if group is not None:
-        for path in (data, *filter(Path.is_dir, data.rglob("*"))):
+        for path in (data, *filter(strictpath.is_dir, data.rglob("*"))):
             os.chown(path, -1, group)
             path.chmod(0o755 | stat.S_ISGID)
     with suppress(FileNotFoundError):
@@ -58,7 +59,7 @@ def _switch_to(directory: Path, files: Payload, version: str, group: int | None)
 def remove_payload(directory: Path) -> None:
     """Delete all that `write_payload` and `mountpoints` have put into a directory."""
     for entry in list(directory.iterdir()):
-        if entry.is_dir() and not entry.is_symlink():
+        if strictpath.is_dir(entry) and not entry.is_symlink():
             shutil.rmtree(entry)
         else:
             entry.unlink()
@@ -71,14 +72,14 @@ def publish(directory: Path, below: Path = Path()) -> None:
     of its own. Such a file gets a copy of the content, which is the only update that is not atomic.
     """
     current = directory / DATA / below
-    names = {entry.name for entry in current.iterdir()} if current.is_dir() else set()
+    names = {entry.name for entry in current.iterdir()} if strictpath.is_dir(current) else set()
     for entry in list((directory / below).iterdir()):
         if entry.parent == directory and entry.name.startswith(".."):
             continue
         if entry.is_symlink():
             if entry.name not in names:
                 entry.unlink()
-        elif entry.is_dir():
+        elif strictpath.is_dir(entry):
             publish(directory, below / entry.name)
         else:
             _copy_in_place(current / entry.name, entry)
@@ -89,7 +90,7 @@ def publish(directory: Path, below: Path = Path()) -> None:
 
 def _copy_in_place(source: Path, target: Path) -> None:
     """Update a file that is a mount point. Replacing it would unmount what a container has mounted there."""
-    if not source.is_file():
+    if not strictpath.is_file(source):
         target.write_bytes(b"")
         return
     _copy_permissions(source, target)
@@ -99,17 +100,17 @@ def _copy_in_place(source: Path, target: Path) -> None:
 
 def copy_out(directory: Path, relative: str, target: Path) -> None:
     """Replace `target` with a copy of a file or directory of the current version. A missing one gives an empty directory."""
-    if target.is_dir():
+    if strictpath.is_dir(target):
         shutil.rmtree(target)
     target.unlink(missing_ok=True)
     source = directory / DATA / relative
-    if not source.exists():
+    if not strictpath.exists(source):
         target.mkdir()
         _copy_permissions(directory, target)
         return
     for path in (source, *source.rglob("*")):
         copy = target / path.relative_to(source)
-        if path.is_dir():
+        if strictpath.is_dir(path):
             copy.mkdir()
         else:
             shutil.copyfile(path, copy)
@@ -134,5 +135,5 @@ def _current_files(directory: Path) -> dict[str, tuple[bytes, int]] | None:
     return {
         str(path.relative_to(root)): (path.read_bytes(), stat.S_IMODE(path.stat().st_mode))
         for path in root.rglob("*")
-        if path.is_file()
+        if strictpath.is_file(path)
     }

@@ -19,6 +19,7 @@ from typing import Final
 from node.host import mounts as kernel
 from node.volumes.plugin import VolumeUse
 from steersman.types.core import Volume
+from steersman_common import strictpath
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +56,7 @@ class KubeletPaths:
 
     def __init__(self, kubelet_dir: Path | None = None) -> None:
         self._pods = kubelet_dir / "pods" if kubelet_dir else None
-        self._may_mount = not (kubelet_dir and (kubelet_dir / KUBELET_STATE).exists())
+        self._may_mount = not (kubelet_dir and strictpath.exists(kubelet_dir / KUBELET_STATE))
         if not self._may_mount:  # that kubelet would empty the volumes of pods that it does not know
             log.warning(
                 "backup tools will not find this node's volumes, because %s belongs to a kubelet (it contains %s). "

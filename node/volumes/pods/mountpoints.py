@@ -14,6 +14,7 @@ from pathlib import Path, PurePosixPath
 from node.runtime.interface import Mount, absolute
 from node.volumes.interface import make_directory
 from node.volumes.pods.atomicwriter import DATA, publish
+from steersman_common import strictpath
 
 _PENDING = "..mount_point"  # the name of a file while it is copied
 
@@ -42,10 +43,10 @@ def create(top: Path, relative: PurePosixPath, *, is_directory: bool) -> None:
             directory.unlink()
         make_directory(directory, top)
     path = top / relative
-    if not is_directory and path.is_symlink() and path.is_file():
+    if not is_directory and path.is_symlink() and strictpath.is_file(path):
         shutil.copy(path, top / _PENDING)
         (top / _PENDING).rename(path)
-    elif not is_directory and not path.exists():
+    elif not is_directory and not strictpath.exists(path):
         path.touch()
     if (top / DATA).is_symlink():
         publish(top)

@@ -33,6 +33,7 @@ from node.volumes.pods.startpins import StartPins
 from node.volumes.sources import claims, handmade, hostpath
 from node.volumes.space.reservations import KeepFree, ReservationObstacle, keep_all, no_obstacle
 from steersman.types.core import Container, Pod, Volume
+from steersman_common import strictpath
 from steersman_common.kubelet.claims import mode_mismatch
 from steersman_common.kubelet.payload import group_of, payload
 from steersman_common.kubelet.security import MAX_ID, numeric_id
@@ -213,7 +214,7 @@ class Volumes:
                 continue
             outer = by_destination[destination]
             for inner, relative in mountpoints.nested_in(outer, destinations):
-                is_directory = inner not in by_destination or Path(by_destination[inner].source).is_dir()
+                is_directory = inner not in by_destination or strictpath.is_dir(Path(by_destination[inner].source))
                 try:
                     with self._pod_locks[pod.uid]:
                         mountpoints.create(Path(outer.source), relative, is_directory=is_directory)
@@ -265,7 +266,7 @@ class Volumes:
         path = (top / relative).resolve()
         if not path.is_relative_to(top):
             raise VolumeError(volume.name, f"subPath {relative!r} resolves to a path outside volume {volume.name!r}")
-        if volume.image is not None and not path.exists():
+        if volume.image is not None and not strictpath.exists(path):
             raise VolumeError(volume.name, f"subPath {relative!r} is not in image {volume.image.reference!r}")
         try:
             if claims.is_served(volume):
@@ -276,7 +277,7 @@ class Volumes:
                 return self._pin_host_path(pod, mount, top, path)
             if _has_payload(volume) and path != top and not relative.startswith(".."):
                 return self._copy_sub_path(pod, top, relative, name)
-            if not path.exists():
+            if not strictpath.exists(path):
                 os.close(opened(top, path.relative_to(top).parts))
         except OSError as error:
             raise VolumeError(
@@ -317,7 +318,7 @@ class Volumes:
         self._served.tear_down(uid)
         self._kubelet_paths.remove_pod(uid)
         for directory in (self._root / uid / PARTS, self._root / uid / VOLUMES):
-            if not directory.exists():
+            if not strictpath.exists(directory):
                 continue
             for point in kernel.mounts_below(directory):
                 with suppress(OSError):

@@ -9,6 +9,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.volumes import layouts
 from node.volumes.files import quota
+from steersman_common import strictpath
 
 
 def remove(path: Path) -> None:
@@ -19,7 +20,7 @@ def remove(path: Path) -> None:
         layout.image.unlink()
         with suppress(FileNotFoundError):
             path.rmdir()
-    elif path.exists():
+    elif strictpath.exists(path):
         project = quota.project_of(path) if quota.is_limited(path) else None
         _remove_tree(path)
         if project is not None:

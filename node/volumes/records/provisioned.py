@@ -31,6 +31,7 @@ from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.records import shared
 from steersman import quantity
 from steersman._files import write_atomically
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
@@ -133,8 +134,8 @@ def has_data(volume: PersistentVolume, notes: Path) -> bool:
     if layouts.unopened_at(path).kind == IMAGE:
         return True
     if expected_layout(volume, notes) != IMAGE:
-        return shared.exists(path) if shared.is_shared(volume) else path.exists()
-    return path.is_dir() and not path.is_mount() and any(path.iterdir())  # its files were restored by hand
+        return shared.exists(path) if shared.is_shared(volume) else strictpath.exists(path)
+    return strictpath.is_dir(path) and not path.is_mount() and any(path.iterdir())  # its files were restored by hand
 
 
 def is_missing(volume: PersistentVolume, notes: Path) -> bool:
@@ -174,7 +175,7 @@ def record_layout(volume: PersistentVolume, notes: Path) -> None:
     notes.mkdir(parents=True, exist_ok=True)
     note = notes / volume.name
     text = IMAGE if layouts.unopened_at(path_of(volume)).kind == IMAGE else ""
-    if not note.exists() or note.read_text() != text:  # skip needless writes, which would fail on a full disk
+    if not strictpath.exists(note) or note.read_text() != text:  # skip needless writes, which would fail on a full disk
         write_atomically(note, text)
     if not shared.is_shared(volume):
         disks.remember(path_of(volume).parent, notes)

@@ -18,6 +18,7 @@ from node.volumes.records import lineage, provisioned
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 from steersman.v1 import node_pb2
+from steersman_common import strictpath
 from steersman_common.volumes.data import data_id
 from steersman_common.volumes.lineage import Lineage
 
@@ -52,7 +53,7 @@ def unreported(notes: Path, known_names: Container[str]) -> list[node_pb2.Replac
             continue
         path = provisioned.path_of(volume).with_name(f"pvc-{uid}")
         with provisioned.volume_lock(volume):
-            if path.name in known_names or not layouts.unopened_at(path).data.exists():
+            if path.name in known_names or not strictpath.exists(layouts.unopened_at(path).data):
                 note.unlink()
             else:
                 claim_uid = (volume.spec.get("claimRef") or {}).get("uid", "")

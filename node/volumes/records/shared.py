@@ -13,6 +13,7 @@ from pathlib import Path
 
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import layouts
+from steersman_common import strictpath
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
 from steersman_common.kubelet.sources import ConfigError
@@ -33,7 +34,7 @@ def check(path: Path) -> None:
 
 def exists(path: Path) -> bool:
     """Whether a volume's directory exists. NFS caches failed lookups, so a miss is confirmed by listing the parent."""
-    return path.exists() or path in path.parent.iterdir()
+    return strictpath.exists(path) or path in path.parent.iterdir()
 
 
 def is_new(volume: PersistentVolume) -> bool:

@@ -16,6 +16,7 @@ from node.volumes.files import disks
 from node.volumes.locks import KeyedLocks
 from node.volumes.records import deletion
 from steersman._files import write_atomically
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 
 log = logging.getLogger(__name__)
@@ -58,9 +59,9 @@ def sweep(notes: Path, in_directory: Callable[[Path], bool] = lambda _: True) ->
             if note in _in_use or not in_directory(Path(note.read_text()).parent):
                 continue
             with _locks[note]:  # waits for another thread that is deleting it
-                if note not in _in_use and note.exists():
+                if note not in _in_use and strictpath.exists(note):
                     _discard(note)
-                has_swept |= not note.exists()
+                has_swept |= not strictpath.exists(note)
     return has_swept
 
 

@@ -20,6 +20,7 @@ from node.volumes.files import disks
 from node.volumes.margins import unused
 from node.volumes.records import inventory, pathusers, provisioned
 from steersman.types.core import Pod, Volume
+from steersman_common import strictpath
 from steersman_common.volumes import mountpoints
 from steersman_common.volumes.local import DEFAULT_PARENT, IMAGE, SHARED_PATH, is_local
 
@@ -46,7 +47,7 @@ def before_mount(pod: Pod, pod_volume: Volume, volumes: Sequence[PersistentVolum
 
 def _take_over(data: Path, user_uid: str) -> None:
     with provisioned.lock_at(data):
-        if not data.is_dir() or not _was_provisioned(data):
+        if not strictpath.is_dir(data) or not _was_provisioned(data):
             return
         try:
             inventory.record_user(data, user_uid)
@@ -64,7 +65,7 @@ def is_provisioned_data(path: Path) -> bool:
 
 def _was_provisioned(data: Path) -> bool:
     """Other provisioners name their directories alike. Shared volumes have no description, and a full disk drops it."""
-    has_our_files = provisioned.description_of(data).exists() or layouts.unopened_at(data).kind == IMAGE
+    has_our_files = strictpath.exists(provisioned.description_of(data)) or layouts.unopened_at(data).kind == IMAGE
     return has_our_files or data.parent in (Path(DEFAULT_PARENT).resolve(), Path(SHARED_PATH))
 
 
@@ -88,6 +89,6 @@ def _has_own_data(path: Path, find: Find, remote: Iterable[Path]) -> bool:
         path = find(path)
         if any(path.is_relative_to(point) for point in remote):
             return False
-        return path.is_file() or (path.is_dir() and not disks.is_empty(path))
+        return strictpath.is_file(path) or (strictpath.is_dir(path) and not disks.is_empty(path))
     except OSError:
         return True  # it cannot be ruled out

@@ -9,6 +9,7 @@ from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from node.volumes.records import provisioned, shared
 from steersman.types.core import HostPathVolumeSource
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import is_local
 
@@ -26,10 +27,10 @@ def check(source: HostPathVolumeSource, path: Path, surroundings: Surroundings) 
     if source.type not in ("", "DirectoryOrCreate", "FileOrCreate", *checks):
         raise ConfigError(f"hostPath type {source.type!r} is unknown")
     if source.type not in checks:
-        if kind == "File" and not path.exists():
+        if kind == "File" and not strictpath.exists(path):
             path.touch()
             path.chmod(0o644)
-        elif not path.exists():
+        elif not strictpath.exists(path):
             make_directory(path, Path(path.anchor))
         # A pod that runs with the wrong type must be able to restart.
         if not kind or surroundings.resumed:

@@ -16,6 +16,7 @@ from node.volumes.sources.podmounts import PodMounts
 from node.volumes.space import growth, reservations
 from node.volumes.trash import erasure
 from node.volumes.upkeep import preparation
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import is_local
 
@@ -57,9 +58,9 @@ class LocalPlugin(VolumePlugin):
             lineage.before_write(use.volume)
         else:
             path = use.path
-        if not path.exists():
+        if not strictpath.exists(path):
             raise ConfigError(f'path "{use.source["path"]}" does not exist')
-        if not is_local(use.volume) and path.is_dir():
+        if not is_local(use.volume) and strictpath.is_dir(path):
             if disks.is_empty(path):  # it may be the mount point of the volume's disk
                 disks.check(path, self._notes)
             disks.remember(path, self._notes)

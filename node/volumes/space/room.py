@@ -25,6 +25,7 @@ from typing import Final, NamedTuple
 from node.volumes.diskimages import diskimage
 from node.volumes.space import trashfiles
 from steersman.clock import Clock
+from steersman_common import strictpath
 from steersman_common.volumes.room import DiskFloor, NoRoomError, Space, disk_id, is_on_disk, mebibytes, shortage
 from steersman_common.volumes.trash import TRASHED, TrashedVolume
 
@@ -161,7 +162,7 @@ class Room:
     def for_restore(self, directory: str) -> dict[str, int]:
         """Return the device and the spare bytes of a directory, which need not exist yet. Raises OSError."""
         wanted = Path("/", directory)
-        existing = next(path for path in (wanted, *wanted.parents) if path.exists())
+        existing = next(path for path in (wanted, *wanted.parents) if strictpath.exists(path))
         return {"device": existing.stat().st_dev, "bytes": self.spare(existing).size}
 
     def is_writing(self, device: int) -> bool:

@@ -18,6 +18,7 @@ from node.volumes.files import disks, extents
 from node.volumes.margins import unused
 from node.volumes.records import provisioned, shared, staging
 from node.volumes.space import trashclones
+from steersman_common import strictpath
 from steersman_common.gate.erasing import UNKNOWN_USER
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
@@ -30,7 +31,7 @@ def volume_of(trashed: TrashedVolume) -> PersistentVolume:
 def last_user(path: Path) -> str | None:
     """The UID of the last PersistentVolume or pod that used some data; None if none is recorded, or UNKNOWN_USER."""
     description = provisioned.read_description(path)
-    if not description and provisioned.description_of(path).exists():
+    if not description and strictpath.exists(provisioned.description_of(path)):
         return UNKNOWN_USER
     return description.get("uid") or None  # "" just after an import
 

@@ -38,6 +38,7 @@ from node.volumes.space.room import Room
 from node.volumes.transfer.restore import Restore, Target
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemClock
+from steersman_common import strictpath
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
@@ -121,7 +122,7 @@ def _release(volume: PersistentVolume, notes: Path) -> None:
     image = diskimage.image_at(path)
     mounts.unmount(path)
     _finish_interrupted(volume, notes)
-    if path.exists() and not disks.is_empty(path):
+    if strictpath.exists(path) and not disks.is_empty(path):
         raise ConfigError(f"{path} has files that the disk image {image} hides when it is mounted: move them elsewhere")
     with suppress(FileNotFoundError):
         path.rmdir()  # also detaches the mount's copies in other mount namespaces
@@ -174,13 +175,13 @@ def _note_of(volume: PersistentVolume, notes: Path) -> Path:
 def _finish_interrupted(volume: PersistentVolume, notes: Path) -> None:
     """If a volume has the note of a conversion, delete the copy before step 3, or record the new layout after it."""
     path, note = provisioned.path_of(volume), _note_of(volume, notes)
-    if not note.exists() or path.is_mount():
+    if not strictpath.exists(note) or path.is_mount():
         return
     provisioned.check_disk(volume, notes)
     if isinstance(layouts.unopened_at(path), layouts.DiskImage):
         with staging.staged(path, "hidden", notes) as discarded, suppress(FileNotFoundError):
             path.rename(discarded)
-    elif path.exists():
+    elif strictpath.exists(path):
         provisioned.record_layout(volume, notes)
     sync_directory(path.parent)
     note.unlink()

@@ -25,6 +25,7 @@ from node.volumes.records import inventory, provisioned, replaced, shared, stagi
 from node.volumes.space import reservations
 from node.volumes.space.room import Allowance, Room
 from steersman._files import sync_directory
+from steersman_common import strictpath
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
@@ -50,7 +51,7 @@ class Target:
     def check_room(self) -> None:
         """Fail if the disk has no room for the volume, counting the space that it has not taken yet."""
         pending = 0
-        if self._image.is_file() and self._is_reserved:
+        if strictpath.is_file(self._image) and self._is_reserved:
             pending = diskimage.unallocated(self._image)
         else:
             pending = self._layout.unwritten()
@@ -63,17 +64,17 @@ class Target:
             kernel.sync_file_system(self.directory)
             if self._is_block:
                 self._check_block_file()
-            elif self._image.exists():
+            elif strictpath.exists(self._image):
                 kernel.unmount(self.directory)
                 self.directory.rmdir()
-            if self._is_reserved and self._image.exists():
+            if self._is_reserved and strictpath.exists(self._image):
                 if self._is_block:
                     os.truncate(self._image, max(self._image.stat().st_size, diskimage.in_blocks(self._size)))
                 self.allowance.reserve(self._image)
-        return self._image if self._image.exists() else self.directory
+        return self._image if strictpath.exists(self._image) else self.directory
 
     def _check_block_file(self) -> None:
-        if self._image.is_symlink() or not self._image.is_file():
+        if self._image.is_symlink() or not strictpath.is_file(self._image):
             raise ConfigError("the archive does not hold a block volume")
         if (size := self._image.stat().st_size) >= self._size + diskimage.BLOCK:
             raise ConfigError(f"the block volume has {size} bytes, which is more than the claim's size")
@@ -106,7 +107,9 @@ class Restore:
         self.replaced = ""
 
     def _has_data(self) -> bool:
-        return (self._path.is_dir() and any(self._path.iterdir())) or provisioned.has_data(self._volume, self._notes)
+        return (strictpath.is_dir(self._path) and any(self._path.iterdir())) or provisioned.has_data(
+            self._volume, self._notes
+        )
 
     def _was_used(self) -> bool:
         """Whether pods may have written to the present data. Otherwise an interrupted import left it."""
@@ -168,7 +171,7 @@ class Restore:
                 old = replaced.new_place(self._volume, self._notes)
                 self.replaced = old.name
             replaced.move_data(self._path, old)
-            sealed.rename(self._path if sealed.is_dir() else diskimage.image_at(self._path))
+            sealed.rename(self._path if strictpath.is_dir(sealed) else diskimage.image_at(self._path))
             provisioned.record_layout(self._volume, self._notes)
             if not shared.is_shared(self._volume):
                 # Without a UID, the data is listed as orphaned until a PersistentVolume on this node names it.

@@ -32,6 +32,7 @@ from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_common import strictpath
 from steersman_common.gate.erasing import Overwrite, PathUser
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import stamps
@@ -303,7 +304,7 @@ def _send_volume(peer: _BlockingPeer, volume: PersistentVolume, path: Path, sour
         files = io.BytesIO(stamps.encode(layer.files))
         sha256 = _send_chunks(peer, iter(lambda: files.read(archives.CHUNK), b""), sources.check)
         peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256)))
-    if provisioned.is_block(volume) or path.is_dir():
+    if provisioned.is_block(volume) or strictpath.is_dir(path):
         names = layer.names if layer else None
         archive = archives.packing(path, block=provisioned.is_block(volume), changed=changed, names=names)
     else:

@@ -31,6 +31,7 @@ from node.volumes.files.usage import tree_size
 from node.volumes.records import provisioned, staging
 from node.volumes.transfer import changes
 from node.volumes.transfer.mirror import Mirror
+from steersman_common import strictpath
 
 ARCHIVE: Final = "layer.tar"
 
@@ -116,7 +117,7 @@ class SnapshotCopy(VolumeCopy):
 
     def check(self) -> None:
         """Tar may take a deleted snapshot for an empty one."""
-        if not self._snapshot.exists():
+        if not strictpath.exists(self._snapshot):
             raise OSError("the backup's snapshot was deleted, because the volume was nearly full: expand the claim")
 
 

@@ -16,6 +16,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes.records import deletion, provisioned, shared, staging
 from node.volumes.space import trashfiles
 from steersman._files import sync_directory
+from steersman_common import strictpath
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, Format, PathUser
 from steersman_common.kubelet.sources import ConfigError
@@ -61,7 +62,7 @@ def erase_unconfirmed(trashed: TrashedVolume, users: Sequence[PathUser]) -> str:
     with provisioned.lock_at(path):
         if refusal := decide(_request_of_trashed(trashed, users, is_confirmed=False)):
             return refusal
-        if path.exists():
+        if strictpath.exists(path):
             mounts.unmount(path)
             path.rename(trashfiles.half_erased(path))
             sync_directory(path.parent)

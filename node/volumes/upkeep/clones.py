@@ -35,6 +35,7 @@ from node.volumes.space.room import Allowance, Room
 from node.volumes.transfer.export import CgroupsOf
 from node.volumes.transfer.mirror import Mirror, catch_up
 from steersman._files import sync_directory
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import COPY_OF, is_local
 from steersman_common.volumes.room import NoRoomError
@@ -62,7 +63,7 @@ def create(
     with provisioned.lock_at(original), freezing.about_to_freeze(original), provisioned.volume_lock(volume):
         if provisioned.expected_layout(volume, notes):
             return  # it was already copied; if that copy is lost, the source's newer data must not replace it
-        if not layouts.unopened_at(path).data.exists():
+        if not strictpath.exists(layouts.unopened_at(path).data):
             sources = [other for other in volumes if is_local(other) and provisioned.path_of(other) == original]
             _check_source(original, notes, sources)
             provisioned.check_disk(volume, notes)
@@ -80,7 +81,7 @@ def create(
 
 def _check_source(original: Path, notes: Path, sources: Sequence[PersistentVolume]) -> None:
     """Raise ConfigError unless the source's data is here. The empty mount point of a lost image does not count."""
-    exists = layouts.unopened_at(original).data.exists()
+    exists = strictpath.exists(layouts.unopened_at(original).data)
     if not exists or any(provisioned.is_missing(source, notes) for source in sources):
         disks.check(original.parent, notes)
         for source in sources:

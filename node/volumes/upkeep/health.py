@@ -27,6 +27,7 @@ from node.volumes.records import inventory, lineage, provisioned, shared
 from node.volumes.space import growth, reservations
 from node.volumes.upkeep import preparation
 from steersman.v1 import node_pb2
+from steersman_common import strictpath
 from steersman_common.kubelet.claims import nodes_of
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover, local
@@ -86,7 +87,9 @@ def observe(
             return None
         if not shared.is_shared(volume):
             disks.remember(path.parent, notes)
-        has_description = RESTORED_FROM in volume.metadata.annotations or provisioned.description_of(path).exists()
+        has_description = RESTORED_FROM in volume.metadata.annotations or strictpath.exists(
+            provisioned.description_of(path)
+        )
         if not shared.is_shared(volume) or has_description:
             inventory.describe(volume, notes)
         requested = str(volume.spec["capacity"]["storage"])

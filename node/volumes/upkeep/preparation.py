@@ -13,6 +13,7 @@ from node.volumes.records import provisioned
 from node.volumes.space import growth, reservations
 from node.volumes.space.reservations import KeepFree, ReservationObstacle
 from steersman._files import sync_directory
+from steersman_common import strictpath
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
 from steersman_common.kubelet.sources import ConfigError
@@ -51,7 +52,7 @@ def prepare(
 
 def _create(volume: PersistentVolume) -> None:
     path = provisioned.path_of(volume)
-    if path.exists():  # the mount point of a lost image
+    if strictpath.exists(path):  # the mount point of a lost image
         mounts.unmount(path)
         path.rmdir()
     make_directory(path.parent, Path(path.anchor))

@@ -20,6 +20,7 @@ from node.volumes.transfer import conversion
 from node.volumes.trash import erasure
 from node.volumes.upkeep import clones
 from steersman.types.core import Pod
+from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import is_local, name_on_node
 from steersman_common.volumes.room import NoRoomError, Space
@@ -122,7 +123,7 @@ class ProvisionedVolumes:
 
     def _clone(self, volume: PersistentVolume, volumes: Iterable[PersistentVolume]) -> None:
         """Create a clone, unless it has just failed to fit. Blocks, and raises ConfigError or OSError."""
-        spare = self._room.spare(next(parent for parent in path_of(volume).parents if parent.exists()))
+        spare = self._room.spare(next(parent for parent in path_of(volume).parents if strictpath.exists(parent)))
         if (misfit := self._misfits.get(volume.uid)) and misfit.rounds < WAITING_ROUNDS:
             misfit.rounds += 1
             if misfit.spare is None or (

@@ -36,6 +36,7 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common import strictpath
 from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
 from steersman_common.backups.results import ACCEPT_LIVE_ADVICE, OPT_OUT
 from steersman_common.backups.retention import Retention
@@ -194,7 +195,7 @@ def _check_directory(request: Request, path: Path, reporter: Reporter) -> None:
     try:
         if request.action == "init":
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        elif not (path / "config").exists():
+        elif not strictpath.exists(path / "config"):
             raise BackupError(f"the repository is missing from {path}. {SHARED_DIRECTORY}")
         tempfile.TemporaryFile(dir=path).close()
     except OSError as error:

@@ -100,7 +100,7 @@ def test_a_directory_that_cannot_be_read_is_reported(host: RemovableDisk, monkey
     failure = Mock(side_effect=OSError(errno.EIO, "Input/output error"))
     with monkeypatch.context() as patch:
         patch.setattr(os, "scandir", failure)
-        patch.setattr(Path, "exists", failure)
+        patch.setattr(os, "stat", failure)
         state = health.observe(host.volume, host.notes)
     assert "cannot be read (Input/output error)" in state.message
 

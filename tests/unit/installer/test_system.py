@@ -116,5 +116,5 @@ def test_needrestart_announces_the_agents_restart(tmp_path, python_status, expec
 
 def test_fedora_44_has_its_ca_certificates(monkeypatch):
     bundle = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
-    monkeypatch.setattr("pathlib.Path.exists", lambda path: str(path) == bundle)
+    monkeypatch.setattr("steersman_common.strictpath.exists", lambda path: str(path) == bundle)
     assert "ca-certificates" not in system._missing_optional_packages(runs_pods=False, runs_member=False)

@@ -16,6 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from steersman_common import strictpath
+
 SUBDIRECTORIES: Final = ("data", "index", "keys", "locks", "snapshots")
 
 
@@ -24,18 +26,18 @@ def unreadable(repository: Path) -> Iterator[Path]:
     for name in ("config", *SUBDIRECTORIES):
         contents = () if name == "locks" else (repository / name).rglob("*")
         for path in (repository / name, *contents):
-            if not os.access(path, os.R_OK) and path.exists():
+            if not os.access(path, os.R_OK) and strictpath.exists(path):
                 yield path
 
 
 def return_to_owner(repository: Path) -> None:
     """As root, give root's files to the user who created the repository. Links are left alone. Raises OSError."""
-    if sys.platform == "win32" or os.geteuid() != 0 or not (repository / "config").exists():
+    if sys.platform == "win32" or os.geteuid() != 0 or not strictpath.exists(repository / "config"):
         return
     owner = (repository / "config").lstat()
     if owner.st_uid == 0:
         return
-    for subdirectory in filter(Path.is_dir, (repository / name for name in SUBDIRECTORIES)):
+    for subdirectory in filter(strictpath.is_dir, (repository / name for name in SUBDIRECTORIES)):
         for _, _, files, directory in os.fwalk(subdirectory):
             for name in (".", *files):
                 with suppress(FileNotFoundError):  # another restic has removed it

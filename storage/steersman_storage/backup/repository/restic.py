@@ -29,6 +29,7 @@ from typing import IO, Any, Final, TypeVar
 
 from steersman._files import memfd_create
 from steersman._streamframes import enlarge_pipe
+from steersman_common import strictpath
 from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
 from steersman_storage.backup.repository import damage, ownership, rawfiles, runs, snapshotlist
 from steersman_storage.backup.repository.errors import (
@@ -168,7 +169,7 @@ class Restic:
     def create_if_missing(self) -> bool:
         """Like `ensure_repository`, but without opening a repository that exists."""
         with suppress(OSError):  # restic reports a directory that cannot be read
-            if self.directory is not None and (self.directory / "config").exists():
+            if self.directory is not None and strictpath.exists(self.directory / "config"):
                 return False
         self._check_mounted()
         # Try `init` first. Opening the repository makes newer versions of restic retry for 15 minutes if an S3 bucket

@@ -21,6 +21,7 @@ from typing import Final
 import msgspec
 
 from steersman.clock import SystemClock
+from steersman_common import strictpath
 
 KEEP_S: Final = 7 * 24 * 3600  # longer than the usual time between two backups
 
@@ -115,7 +116,7 @@ def first_seen(directory: Path, lock_id: str) -> float:
     path = directory / f"{lock_id}.seen"
     with suppress(OSError):
         _prepare(directory)
-        if not path.exists():
+        if not strictpath.exists(path):
             path.touch()
         return path.stat().st_mtime
     return now()

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from steersman_common import strictpath
 from steersman_storage.backup.repository import rawfiles
 
 SOCKET: Final = "ssh"
@@ -81,7 +82,7 @@ def configuration(directory: Path, key: Path, known_hosts: Path) -> bytes:
 
 def close(directory: Path) -> None:
     """End a job's connection, if it has one."""
-    if (directory / SOCKET).exists():
+    if strictpath.exists(directory / SOCKET):
         command = ("ssh", "-F", "none", "-S", str(directory / SOCKET), "-O", "exit", "unused")
         with suppress(OSError, subprocess.TimeoutExpired):
             subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=CLOSE_TIMEOUT_S, check=False)

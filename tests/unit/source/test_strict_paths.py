@@ -1,0 +1,40 @@
+"""Code that keeps data never takes a file that it cannot read for a missing one."""
+
+import ast
+import errno
+import os
+
+import pytest
+
+from steersman_common import strictpath
+from tests.unit.source.modules import modules
+
+KEEP_DATA = ("node.volumes.", "control.ca.", "control.member.", "control.store.")
+
+
+def test_no_module_that_keeps_data_uses_path_exists():
+    found = [
+        f"{module}:{node.lineno}"
+        for module, tree in modules(".exists")
+        if module.startswith(KEEP_DATA)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "exists" and not node.args
+    ]
+    assert not found, "use steersman_common.strictpath"
+
+
+@pytest.mark.parametrize("ask", [strictpath.exists, strictpath.is_dir, strictpath.is_file])
+def test_only_absence_is_an_answer(ask, tmp_path, monkeypatch):
+    (tmp_path / "file").touch()
+    assert not ask(tmp_path / "missing")
+    assert not ask(tmp_path / "file" / "below")
+    assert ask(tmp_path / "file") is (ask is not strictpath.is_dir)
+    assert ask(tmp_path) is (ask is not strictpath.is_file)
+
+    def fail(*_arguments, **_options):
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "stat", fail)
+        with pytest.raises(OSError, match="Input/output"):
+            ask(tmp_path / "file")
