@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.images import File
+from lab.images import LOADER_CACHE, File
 
 # `busybox` is the dynamically linked one. The shell of busybox-static prefers its applets to the programs on the PATH.
 PACKAGES: Final = (
@@ -58,7 +58,7 @@ class Debian:
         files = [File(target, program.read_bytes(), mode)]
         for library in re.findall(r"(?<!\S)(/\S+) \(0x", listing):
             files.append(File(library.removeprefix(str(self._root)), Path(library).read_bytes(), 0o755))
-        return files
+        return [*files, File(str(LOADER_CACHE), LOADER_CACHE.read_bytes())]
 
 
 def _unpack(root: Path, wanted: Sequence[str]) -> None:
