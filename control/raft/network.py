@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 from collections.abc import Mapping, Sequence
 
 import grpc.aio
@@ -32,7 +31,7 @@ from control.raft.peer import Peer, is_empty_append
 from control.raft.servicer import Servicer
 from control.raft.stream import Listener
 from control.raft.transport import Receiver
-from steersman.clock import Entropy
+from steersman.clock import Entropy, SystemEntropy
 from steersman_common.network.ipfamilies import canonical, family_of, host_of, host_port
 from steersman_common.process.logs import fields
 
@@ -80,7 +79,8 @@ class NetworkTransport:
     async def start(self, receiver: Receiver) -> None:
         self.receiver = receiver
         servicer = Servicer(self.config.name, receiver, self._heard, self._report_foreign)
-        socket = LocalSocket(f"steersman-raft-{self.config.listen}-{os.getpid()}")  # port 0 alone is not unique
+        # Neither port 0 nor a PID is unique: containers can share a network namespace.
+        socket = LocalSocket(f"steersman-raft-{SystemEntropy().token(16)}")
         self._server = grpc.aio.server(options=SERVER_OPTIONS)
         rpc.add_RaftTransportServicer_to_server(servicer, self._server)
         self._listener = Listener(self.tls, servicer.serve, socket.address)

@@ -125,6 +125,13 @@ async def test_an_address_in_use_is_said_plainly(raft_lab: Lab) -> None:
         await raft_lab.start("control-2")
 
 
+async def test_members_with_the_same_pid_can_both_listen_on_any_free_port(raft_lab: Lab) -> None:
+    """Test clusters in two containers can have the same PID and share a network namespace."""
+    raft_lab.adjust = lambda config: replace(config, listen="127.0.0.1:0")
+    for name in ("control-1", "control-2"):
+        await raft_lab.start(name)
+
+
 def test_members_speak_tls_only(tmp_path: Path) -> None:
     config = RaftConfig(name="a", data_dir=tmp_path, members={"a": "127.0.0.1:1"})
     with pytest.raises(ValueError, match="require mutual TLS"):
