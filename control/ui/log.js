@@ -9,15 +9,31 @@ import { Choice, Note, save, useLoaded } from './parts.js'
 import { store } from './store.js'
 
 const SHOWN_LINES = 2000 // in the document; more make every update slow
+const SHOWN_CHARACTERS = 500000 // likewise
+const LINE_CHARACTERS = 10000 // shown of one line; a browser takes minutes to wrap megabytes
 const MAX_STREAMS = 30 // containers that are followed at once
 const ALL_PODS = 'All pods'
 const ALL_CONTAINERS = 'All containers'
 
+const omitted = (count) => count > 0 && html`<span class="faint"> [${plural(count, 'more character')} in the download] </span>`
+
+// A line with its first match marked. Of a very long line, only the start or the part around the match is shown.
 function highlighted(text, search) {
-  const index = search ? text.toLowerCase().indexOf(search) : -1
-  return index < 0
-    ? text
-    : html`${text.slice(0, index)}<mark>${text.slice(index, index + search.length)}</mark>${text.slice(index + search.length)}`
+  if (text.length <= LINE_CHARACTERS && !search) return text
+  const index = text.toLowerCase().indexOf(search)
+  const after = index + search.length
+  const start = Math.max(0, Math.min(index - LINE_CHARACTERS / 2, text.length - LINE_CHARACTERS))
+  const end = start + LINE_CHARACTERS
+  const match = search && html`<mark>${text.slice(index, after)}</mark>`
+  return [omitted(start), text.slice(start, index), match, text.slice(after, end), omitted(text.length - end)]
+}
+
+// The last lines, as many as the document can take.
+function lastLines(lines) {
+  let characters = 0
+  const candidates = lines.slice(-SHOWN_LINES)
+  const tooMuch = candidates.findLastIndex(({ text }) => (characters += Math.min(text.length, LINE_CHARACTERS)) > SHOWN_CHARACTERS)
+  return candidates.slice(tooMuch + 1)
 }
 
 // subject: the pod or workload, as { kind, namespace, name }. Deleted pods are shown at first if it has no others.
@@ -60,6 +76,7 @@ export function Log({ pods: existing, subject }) {
     if (needle && isCut) setLoadsMore(true)
   }, [needle, isCut])
   const matching = needle ? lines.filter((line) => line.text.toLowerCase().includes(needle)) : lines
+  const shown = lastLines(matching)
   const isMerged = all.length > 1 || lines.some((line) => line.source.name !== lines[0].source.name)
 
   const wasAtEnd = !box.current || box.current.scrollTop + box.current.clientHeight >= box.current.scrollHeight - 40
@@ -94,7 +111,7 @@ export function Log({ pods: existing, subject }) {
     ...(deleted.value?.notes || []),
     isCut && `Earlier lines are not loaded. ${loadsMore || until ? 'The download has all that are kept.' : 'Search or download the log to get them.'}`,
     needle && `${matching.length} of ${plural(lines.length, 'loaded line')} match.`,
-    matching.length > SHOWN_LINES && `The last ${SHOWN_LINES} lines are shown.`,
+    matching.length > shown.length && `The last ${shown.length} lines are shown.`,
     all.length > MAX_STREAMS && `Only ${MAX_STREAMS} of ${all.length} containers are shown.`,
     until
       ? 'Logs up to the selected time.'
@@ -118,7 +135,7 @@ export function Log({ pods: existing, subject }) {
     ${notes.length > 0 && html`<p class="faint stream-notes">${notes[0]}${notes.length > 1 && ` (and ${notes.length - 1} more)`}</p>`}
     ${isEmpty && html`<${Note}>${showsDeleted ? searchResult : 'No pods, so there are no logs.'}<//>`}
     <pre ref=${box} class=${wraps ? 'wraps' : ''} tabindex="0" role="log" aria-label="Logs" aria-live="off">
-      ${matching.slice(-SHOWN_LINES).map(
+      ${shown.map(
         ({ id, time, source, text }) => html`<div key=${id}>
           ${timestamps && time && html`<time title=${time}>${fullTime(time)} </time>`}
           ${isMerged && html`<span class="source">${source.name} </span>`}${highlighted(text, needle) || '\n'}

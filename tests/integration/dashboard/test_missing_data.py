@@ -91,6 +91,22 @@ def test_a_cut_log_says_so_and_is_searched_whole(shop: Shop, page: Page) -> None
     assert "Earlier lines" not in page.get_by_role("main").inner_text()
 
 
+def test_a_very_long_line_is_cut_visibly_but_searched_and_downloaded_whole(shop: Shop, page: Page) -> None:
+    """Such a line stopped the log in argoproj/argo-cd#3258. Wrapping it would freeze the page."""
+    line = '{"key":"value"},' * 200_000 + "the end"
+    shop.cluster.print_log(only_pod(shop), "shop", text=f"{line}\nthe next line")
+    go(page, f"{WEB}?tab=log")
+    log = page.get_by_role("log")
+    log.get_by_text("the next line").wait_for()
+    assert "more characters in the download" in log.inner_text()
+    page.get_by_label("Search logs").fill("the end")
+    log.locator("mark", has_text="the end").wait_for()
+    assert len(log.inner_text()) < 20_000
+    with page.expect_download() as saved:
+        button(page, "Download").click()
+    assert line in saved.value.path().read_text()
+
+
 def test_the_past_has_the_log_of_a_container_that_has_restarted_since(shop: Shop, page: Page) -> None:
     pod = only_pod(shop)
     shop.cluster.print_log(pod, "shop", text="before the crash")
