@@ -83,6 +83,14 @@ export const ask = (path, { accept = 'application/json', signal } = {}) =>
 
 export const get = async (path, options) => (await ask(path, options)).json()
 
+// An integer that a Number would round becomes a BigInt.
+export const parseExactly = (text) =>
+  JSON.parse(text, (_, value, { source = '' } = {}) =>
+    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value,
+  )
+
+export const getExactly = async (path) => parseExactly(await (await ask(path)).text())
+
 // Calls that exist only for the dashboard: see control/api/rest/ui.py.
 export const call = (name, params = {}, options = {}) => get(`api/${name}?${new URLSearchParams(params)}`, options)
 

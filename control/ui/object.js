@@ -5,7 +5,7 @@ import { ActionButtons } from './actions/buttons.js'
 import { canAct } from './actions/dialog.js'
 import { LAST_APPLIED, Yaml, hasDraft } from './actions/editor.js'
 import { Terminal } from './actions/terminal.js'
-import { get, socket } from './api.js'
+import { getExactly, parseExactly, socket } from './api.js'
 import { events, keyOf, nodes, services, workloads } from './cluster.js'
 import { KINDS_WITH_LOGS } from './deletedpods.js'
 import { AutoscalerGraphs } from './details/autoscaler.js'
@@ -51,17 +51,17 @@ function useObject(parts) {
     const read = async () => {
       try {
         if (revision) {
-          const list = await get(`${listPath}${revisionQuery(revision)}&${selector}`)
+          const list = await getExactly(`${listPath}${revisionQuery(revision)}&${selector}`)
           const object = list.items[0] && { kind: list.kind.replace(/List$/, ''), apiVersion: list.apiVersion, ...list.items[0] }
           if (!cancelled) setState({ object, message: object ? '' : 'This object did not exist at the selected time.' })
           return
         }
-        const object = await get(path)
+        const object = await getExactly(path)
         if (cancelled) return
         setState({ object })
         watch = socket(`${listPath}?watch=1&resourceVersion=${expired ? 0 : object.metadata.resourceVersion}&${selector}`, 'watch')
         watch.onmessage = ({ data }) => {
-          const { type, object: updated } = JSON.parse(data)
+          const { type, object: updated } = parseExactly(data)
           if (type === 'ERROR') expired = true
           else if (type !== 'BOOKMARK') setState({ object: updated, gone: type === 'DELETED' })
         }

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page
 
 from tests.integration.dashboard.shop import CONFIGURE, DEPLOY, SETTINGS, WEB, Shop, button, go, link
-from tests.support.testclusters import named
+from tests.support.testclusters import definition, named
 
 pytestmark = pytest.mark.suite("dashboard")
 
@@ -54,14 +54,33 @@ def test_a_draft_is_saved_onto_an_object_that_was_replaced(shop: Shop, page: Pag
 
 
 def test_a_draft_creates_its_deleted_object_again(shop: Shop, page: Page) -> None:
-    shop.steer(CONFIGURE)
+    """All values pass through the editor's text. In rancher/dashboard#10066, that changed their line breaks."""
+    values = {"crlf": "a\r\nb\r\n", "blank": "a \nb\n\n\n", "long": "word " * 400 + "\nx: y" * 1000, "mode": "0755"}
+    values |= {"documents": "a\n---\nb\n...\n", "tab": "a\n\tb\n", "merge": "<<"}
+    shop.cluster.client.create(named("ConfigMap", "settings", data={"a": "1"} | values), namespace="shop")
     edit(page, SETTINGS, 'a: "1"', 'a: "mine"')
     shop.steer("delete configmap/settings")
     link(page, "Pods").click()
     link(page, "Edit of settings").click()
     button(page, "Review changes").click()
     save(page, "Apply")
-    assert shop.get("configmaps", "settings")["data"] == {"a": "mine", "b": "1"}
+    assert shop.get("configmaps", "settings")["data"] == {"a": "mine"} | values
+
+
+def test_a_large_integer_is_shown_and_saved_exactly(shop: Shop, page: Page) -> None:
+    """JavaScript rounds it, as in longkai/kubernetes-yaml-formatter#32. An edit writes a changed list as a whole."""
+    client, number = shop.cluster.client, 1234567890123456789
+    client.create(definition("Widget"))
+    client.wait("customresourcedefinitions", "widgets.example.com", "Established")
+    spec = {"channels": [{"id": number, "name": "old"}]}
+    client.create(named("Widget", "chat", "example.com/v1", spec=spec), namespace="shop")
+    address = "object/example.com/v1/widgets/shop/chat"
+    go(page, address)
+    page.get_by_role("region", name="Settings").get_by_text(str(number)).wait_for()
+    edit(page, address, "name: old", "name: new")
+    button(page, "Review changes").click()
+    save(page)
+    assert shop.get("widgets", "chat")["spec"] == {"channels": [{"id": number, "name": "new"}]}
 
 
 def test_a_deletion_is_undone_from_the_overview(shop: Shop, page: Page) -> None:
