@@ -13,6 +13,7 @@ import { Description, Related } from './details/describe.js'
 import { Facts, code, link, reference } from './details/facts.js'
 import { UsageGraphs } from './details/graphs.js'
 import { TrafficGraph } from './details/traffic.js'
+import * as digests from './digests.js'
 import { METADATA, apiPath, discovery, listKind } from './discovery.js'
 import { History } from './history.js'
 import { Log } from './log.js'
@@ -137,8 +138,10 @@ export function ObjectPage({ view, parts, asked }) {
   const objectRef = { kind, namespace: metadata.namespace || '', name: metadata.name, apiVersion: object.apiVersion }
   const about = findDigest(view, objectRef)
   const { level } = about || view.health.of(objectRef)
-  const isPod = kind === 'Pod' && Boolean(about)
-  const pods = isPod ? [about] : about?.pods || view.list('pods').filter((pod) => owners.includes(pod.owner?.uid))
+  const isPod = kind === 'Pod' && object.apiVersion === 'v1'
+  const isUnlisted = isPod && !about && !gone // the user may read this pod, but not list it
+  const ownedPods = () => about?.pods || view.list('pods').filter((pod) => owners.includes(pod.owner?.uid))
+  const pods = isUnlisted ? [digests.pod({ ...object, summary: {} })] : isPod && about ? [about] : ownedPods()
   const isWorkload = Boolean(object.spec?.template || object.spec?.jobTemplate) && BUILT_IN.includes(object.apiVersion)
   const hasContainers = kind !== 'Node' && (kind === 'Pod' || isWorkload || pods.length > 0)
   const mayOnPods = (verb, subresource) => may(verb, `pods/${subresource}`, objectRef.namespace, isPod ? objectRef.name : '')
@@ -151,7 +154,7 @@ export function ObjectPage({ view, parts, asked }) {
   }
   const tab = asked.get('tab') in tabs ? asked.get('tab') : ''
   const isSecret = kind === 'Secret'
-  const noPods = view.of.pods.state === 'loading' ? html`<${Note}>Loading…<//>` : refusal(view, 'pods')
+  const noPods = !isPod && (view.of.pods.state === 'loading' ? html`<${Note}>Loading…<//>` : refusal(view, 'pods'))
   return html`<div class="fill">
     <header class="object">
       <p class="faint">

@@ -23,6 +23,7 @@ const CLUSTER_SCOPED = new Set(['namespaces', 'nodes'])
 const REDRAW_MS = 200 // changes within it are shown together
 const HIDDEN_MS = 5000 // the redraw delay while the tab is hidden
 const LONGEST_WAIT_MS = 15000 // between attempts
+const UNWATCHED_MS = 5000 // at most, between two lists of a kind that cannot be watched
 const REFUSED_MS = 60000 // between attempts to list a forbidden or missing kind
 const HEALTH_APART_MS = 500 // at least, between two requests for the health of all objects
 const HEALTH_POLL_MS = 10000 // health also changes with time, and with kinds that are not followed
@@ -126,10 +127,13 @@ class Collection {
       if (this.moved) listed = false
       this.moved = false
       try {
-        if (!listed) await this.load()
+        if (!listed) {
+          await this.load()
+          if (!this.moved) this.become('live') // the user may be allowed to list, but not to watch
+        }
         // If the watch did not open, list again: unlike a WebSocket, that request reports the reason.
         listed = !this.moved && (await this.watch())
-        if (listed) wait = 500
+        wait = listed ? 500 : Math.min(wait, UNWATCHED_MS)
       } catch (error) {
         if (!(error instanceof ApiError)) throw error
         this.fail(error)
@@ -176,7 +180,8 @@ class Collection {
         code = this.take(JSON.parse(data)) || code
       }
       connection.onclose = () => {
-        setTimeout(() => this.connection === connection && this.state === 'live' && this.become('lost', 'Cannot reach the cluster.'), 1500)
+        const isLost = () => opened && this.connection === connection && this.state === 'live'
+        setTimeout(() => isLost() && this.become('lost', 'Cannot reach the cluster.'), 1500)
         done(opened && code !== EXPIRED && !this.moved)
       }
     })

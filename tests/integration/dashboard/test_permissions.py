@@ -35,6 +35,33 @@ def test_a_viewer_lands_in_their_namespace_without_buttons_or_refusals(shop: Sho
         page.get_by_text("You do not have permission to list pods in namespace default.").wait_for()
 
 
+def test_a_list_stays_current_for_a_user_who_may_not_watch(shop: Shop) -> None:
+    """As in lensapp/lens#2209."""
+    shop.steer(
+        "create role reader --verb=get,list --resource=pods,deployments",
+        "create rolebinding reader --role=reader --user=lisa",
+    )
+    with shop.page("lisa") as page:
+        page.get_by_text("No workloads yet").wait_for()
+        shop.steer(DEPLOY)
+        page.get_by_role("table").get_by_role("link", name="web").wait_for()
+        assert "out of date" not in page.locator("body").inner_text()
+
+
+def test_a_pod_has_its_log_for_a_user_who_may_not_list_pods(shop: Shop) -> None:
+    """As in kubernetes-sigs/headlamp#4674."""
+    shop.steer(
+        "run web --image=good",
+        "create role getter --verb=get --resource=pods,pods/log",
+        "create rolebinding getter --role=getter --user=gus",
+    )
+    shop.cluster.print_log("web", "shop", text="serving")
+    with shop.page("gus") as page:
+        go(page, "object/core/v1/pods/shop/web")
+        link(page, "Logs").click()
+        page.get_by_role("log").get_by_text("serving").wait_for()
+
+
 def test_each_action_is_offered_by_its_own_permission(shop: Shop) -> None:
     shop.steer(
         DEPLOY,
