@@ -52,6 +52,12 @@ def test_pods_of_a_workload_are_shown_together() -> None:
     ]
 
 
+def test_a_pod_that_a_fix_creates_again_is_not_called_lost() -> None:
+    forecast = simulation_pb2.Forecast()
+    forecast.removed.add(api_version="v1", kind="Pod", namespace="team", name="alone", node="node-1")
+    assert list(forecast_rows(forecast, "team", "pod/alone")) == [["removed", "pod/alone", "on node-1"]]
+
+
 @pytest.mark.parametrize("words", ["scale deploy/web --replicas 3 -o json", "-o json scale deploy/web --replicas 3"])
 def test_the_form_of_the_forecast_may_be_said_behind_the_command(words: str) -> None:
     context = click.Context(steer, info_name="steer")
