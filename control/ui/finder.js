@@ -4,6 +4,7 @@ import { html, useEffect, useRef, useState } from './vendor/htm-preact.js'
 import { search } from './cluster.js'
 import { loadNames, namesOf } from './discovery.js'
 import { List, NAME } from './list.js'
+import { Note } from './parts.js'
 import { href, hrefOf } from './route.js'
 import { store } from './store.js'
 
@@ -111,8 +112,11 @@ const COLUMNS = [
 
 export function Found({ view, text }) {
   useEffect(() => void loadNames(view), [text, view, view.of.pods.limited && store.namespace])
+  const rows = search(view, text)
+  const { searching, message } = namesOf(view)
+  const incomplete = rows.length > 0 && (searching ? 'Searching…' : message)
   return html`<${List}
-    title=${`“${text}”`} label=${`Search results for ${text}`} rows=${search(view, text)} columns=${COLUMNS}
+    title=${`“${text}”`} label=${`Search results for ${text}`} rows=${rows} columns=${COLUMNS}
     keyOf=${(object) => object.kind + object.uid} empty=${noResults(view)}
-  />`
+  >${incomplete && html`<${Note}>${incomplete}<//>`}<//>`
 }

@@ -70,7 +70,7 @@ export function Log({ pods: existing, subject }) {
       })),
   )
   const selection = `${showsDeleted}/${podName}/${containerName}`
-  const { lines, notes, isCut } = useLines(all.slice(0, MAX_STREAMS), selection, { previous, until, loadsMore })
+  const { lines, notes, isCut, hasEnded } = useLines(all.slice(0, MAX_STREAMS), selection, { previous, until, loadsMore })
   const needle = search.toLowerCase()
   useEffect(() => {
     if (needle && isCut) setLoadsMore(true)
@@ -113,8 +113,9 @@ export function Log({ pods: existing, subject }) {
     needle && `${matching.length} of ${plural(lines.length, 'loaded line')} match.`,
     matching.length > shown.length && `The last ${shown.length} lines are shown.`,
     all.length > MAX_STREAMS && `Only ${MAX_STREAMS} of ${all.length} containers are shown.`,
+    (until || previous || showsDeleted) && !hasEnded && 'Loading…',
     until
-      ? 'Logs up to the selected time.'
+      ? hasEnded && 'Logs up to the selected time.'
       : !previous && !showsDeleted && !store.silence && (all.some((source) => source.running) ? 'Following.' : 'No container is running.'),
     downloadError,
   ]

@@ -168,5 +168,6 @@ export function useLines(sources, selection, { previous, until, loadsMore }) {
       state.streams.set(source.key, stop)
     }
   }, [state, state.retries, sources.map((source) => source.key).join()])
-  return { lines: state.lines, isCut: state.isCut, notes: sources.map((source) => state.notes.get(source.key)).filter(Boolean) }
+  const notes = sources.map((source) => state.notes.get(source.key))
+  return { lines: state.lines, isCut: state.isCut, hasEnded: !notes.includes(undefined), notes: notes.filter(Boolean) }
 }

@@ -6,7 +6,7 @@ import { ClaimUsage } from '../claims.js'
 import { keyOf, services, workloads } from '../cluster.js'
 import { apiPath } from '../discovery.js'
 import { Age, Mark, Section, useLoaded } from '../parts.js'
-import { store } from '../store.js'
+import { revisionQuery, store } from '../store.js'
 import { autoscalerSettings } from './autoscaler.js'
 import { Data } from './data.js'
 import { Facts, Tree, code, link, pairs, reference, selectorText } from './facts.js'
@@ -133,9 +133,9 @@ export function Description({ object }) {
 
 // The ReplicaSets and autoscalers of a workload, which the store does not follow.
 async function loadRelated({ apiVersion, kind, metadata: { namespace, name, uid } }) {
-  if (apiVersion !== 'apps/v1' || store.past) return []
+  if (apiVersion !== 'apps/v1') return []
   const list = (...place) =>
-    get(apiPath([...place, namespace])).then(
+    get(apiPath([...place, namespace]) + (store.past ? revisionQuery(store.past.revision) : '')).then(
       ({ items }) => items,
       () => [],
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import os
+import re
 import signal
 
 import pytest
@@ -76,6 +77,26 @@ def test_the_past_has_its_changes_and_its_search_but_not_the_lists_of_today(shop
     page.get_by_text("keeps no history of this list").wait_for()
     go(page, "search/later-3?namespace=default")
     page.get_by_role("table").get_by_role("link", name="later-3").wait_for()
+
+
+def test_the_past_has_related_objects_and_a_slow_log_or_search_says_that_it_is_unfinished(
+    shop: Shop, page: Page
+) -> None:
+    shop.cluster.print_log(only_pod(shop), "shop", text="serving")
+    then = time_from_now()
+    go(page, f"{WEB}?at={then}")
+    page.get_by_role("region", name="Related objects").get_by_text("ReplicaSet").wait_for()
+    for address, slow, unfinished in (
+        (f"{WEB}?tab=log&at={then}", "/log", "Loading…"),
+        (f"search/web?at={then}", "/replicasets", "Searching…"),
+    ):
+        page.route(re.compile(rf"{slow}\?"), lambda _: None)
+        with page.expect_request(re.compile(rf"{slow}\?")):
+            go(page, address)
+        note = page.get_by_role("main").get_by_text(unfinished)
+        note.wait_for()
+        page.unroute_all()  # which lets the held requests continue
+        note.wait_for(state="detached")
 
 
 def test_a_cut_log_says_so_and_is_searched_whole(shop: Shop, page: Page) -> None:
