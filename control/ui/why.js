@@ -67,7 +67,7 @@ export function Why({ parts, object, about, pods }) {
 export const Hidden = ({ answer }) =>
   answer.hidden?.length > 0 &&
   html`<p class="faint" title=${answer.hidden.join(', ')}>
-    This may be incomplete: you have no permission to read ${answer.hidden.map((resource) => resource.split('.')[0]).join(', ')}.
+    This may be incomplete: you have no permission to read all ${answer.hidden.map((resource) => resource.split('.')[0]).join(', ')}.
   </p>`
 
 // `steer why` without an object: { value }, { message }, or {} meanwhile. It is asked again when an object's health changes.
