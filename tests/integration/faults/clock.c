@@ -14,16 +14,16 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SECOND 1000000000LL
+static constexpr int64_t SECOND = 1'000'000'000;
 
 static const int64_t none = 0;
 
-static int64_t shift(void) {
+static int64_t shift() {
     static const volatile int64_t *at;
-    if (at == NULL) {
+    if (at == nullptr) {
         const char *path = getenv("FAULTY_CLOCK");
-        int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-        void *map = fd < 0 ? MAP_FAILED : mmap(NULL, sizeof none, PROT_READ, MAP_SHARED, fd, 0);
+        int fd = path == nullptr ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+        void *map = fd < 0 ? MAP_FAILED : mmap(nullptr, sizeof none, PROT_READ, MAP_SHARED, fd, 0);
         if (fd >= 0) close(fd);
         at = map == MAP_FAILED ? &none : map;
     }
@@ -32,8 +32,8 @@ static int64_t shift(void) {
 
 int clock_gettime(clockid_t clock, struct timespec *found) {
     static int (*real)(clockid_t, struct timespec *);
-    if (real == NULL) real = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
-    int code = real != NULL ? real(clock, found) : (int)syscall(SYS_clock_gettime, clock, found);
+    if (real == nullptr) real = (typeof(real))dlsym(RTLD_NEXT, "clock_gettime");
+    int code = real != nullptr ? real(clock, found) : (int)syscall(SYS_clock_gettime, clock, found);
     if (code == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) {
         int64_t now = found->tv_sec * SECOND + found->tv_nsec + shift();
         found->tv_sec = now / SECOND;
@@ -42,9 +42,8 @@ int clock_gettime(clockid_t clock, struct timespec *found) {
     return code;
 }
 
-int gettimeofday(struct timeval *restrict found, void *restrict zone) {
+int gettimeofday(struct timeval *restrict found, [[maybe_unused]] void *restrict zone) {
     struct timespec now;
-    (void)zone;
     if (clock_gettime(CLOCK_REALTIME, &now) != 0) return -1;
     found->tv_sec = now.tv_sec;
     found->tv_usec = now.tv_nsec / 1000;
@@ -54,6 +53,6 @@ int gettimeofday(struct timeval *restrict found, void *restrict zone) {
 time_t time(time_t *found) {
     struct timespec now;
     if (clock_gettime(CLOCK_REALTIME, &now) != 0) return -1;
-    if (found != NULL) *found = now.tv_sec;
+    if (found != nullptr) *found = now.tv_sec;
     return now.tv_sec;
 }

@@ -11,18 +11,19 @@
 #include <sys/types.h>
 #include <unistd.h>
 
-static int is_on(const char *what) {
+static bool is_on(const char *what) {
     const char *base = getenv("FAULTY_DISK");
     char path[4096];
-    if (base == NULL || snprintf(path, sizeof path, "%s.%s", base, what) >= (int)sizeof path) return 0;
-    int kept = errno, on = access(path, F_OK) == 0;
+    if (base == nullptr || snprintf(path, sizeof path, "%s.%s", base, what) >= (int)sizeof path) return false;
+    int kept = errno;
+    bool on = access(path, F_OK) == 0;
     errno = kept;
     return on;
 }
 
 int fdatasync(int fd) {
     static int (*real)(int);
-    if (real == NULL) real = (int (*)(int))dlsym(RTLD_NEXT, "fdatasync");
+    if (real == nullptr) real = (typeof(real))dlsym(RTLD_NEXT, "fdatasync");
     if (is_on("slow")) usleep(300 * 1000);
     if (is_on("fail")) { errno = EIO; return -1; }
     return real(fd);
@@ -30,7 +31,7 @@ int fdatasync(int fd) {
 
 ssize_t pwrite64(int fd, const void *data, size_t size, off64_t offset) {
     static ssize_t (*real)(int, const void *, size_t, off64_t);
-    if (real == NULL) real = (ssize_t (*)(int, const void *, size_t, off64_t))dlsym(RTLD_NEXT, "pwrite64");
+    if (real == nullptr) real = (typeof(real))dlsym(RTLD_NEXT, "pwrite64");
     if (is_on("fail")) { errno = EIO; return -1; }
     return real(fd, data, size, offset);
 }

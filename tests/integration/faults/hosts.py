@@ -167,7 +167,7 @@ class Site:
         if shutil.which("cc"):
             sources = [str(Path(__file__).with_name(name)) for name in ("disk.c", "clock.c")]
             shim = self.hosts[0].shim
-            subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", str(shim), *sources, "-ldl"], check=True)
+            subprocess.run(["cc", "-std=c23", "-shared", "-fPIC", "-O1", "-o", str(shim), *sources, "-ldl"], check=True)
         files.create_ca(self.folder / "ca", clock)
         files.create_user(self.folder, self.folder / "ca", "admin", ["system:masters"], clock)
         ip("netns", "add", self.switch)
