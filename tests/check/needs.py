@@ -15,6 +15,12 @@ class Need(NamedTuple):
     remedy: str
 
 
+def _at_least(version: str, command: str) -> str:
+    """Return a probe that compares the first version number that a command prints."""
+    found = f"$({command} | grep -oE '[0-9]+(\\.[0-9]+)*' | head -n 1)"
+    return f"printf '%s\\n' {version} \"{found}\" | sort --version-sort --check=quiet"
+
+
 INSTALL_PACKAGES = ("bash", str(ROOT / "cli/steersman_cli/machine/install-packages.sh"))
 GUEST_PACKAGES = (
     "apt-utils",
@@ -84,8 +90,8 @@ NEEDS = {
         "run scripts/setup --dev on Debian, or put containerd 2 on the PATH",
     ),
     "go": Need(
-        'type go gofmt && { [ "$(go env CGO_ENABLED)" = 0 ] || type $(go env CC); }',
-        "put conda-forge's go-nocgo on the PATH, or a Go whose C compiler is there too",
+        _at_least("1.27", "go version") + ' && type gofmt && { [ "$(go env CGO_ENABLED)" = 0 ] || type $(go env CC); }',
+        "put Go 1.27 or newer on the PATH, with its C compiler or with CGO_ENABLED=0",
     ),
     "buf": Need("type buf", "put conda-forge's buf on the PATH"),
     "grpcurl": Need("type grpcurl", "put conda-forge's grpcurl on the PATH"),
@@ -94,12 +100,18 @@ NEEDS = {
         "put conda-forge's argocd-cli, redis-server, kustomize and kubernetes-helm on the PATH",
     ),
     "traefik": Need("type traefik", "put conda-forge's traefik on the PATH"),
-    "maven": Need("type mvn javac", "install Debian's maven and default-jdk-headless"),
-    "node22": Need(
-        "type npm && node -e 'process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)'",
-        "put conda-forge's nodejs first on the PATH",
+    "maven": Need(
+        f"{_at_least('25', 'javac --version')} && {_at_least('3.10', 'mvn --batch-mode --version')}",
+        "put JDK 25 and Maven 3.10, or newer ones, first on the PATH",
     ),
-    "cargo": Need("cargo clippy --version && cargo fmt --version", "put conda-forge's rust on the PATH"),
+    "node": Need(
+        f"type npm && {_at_least('26', 'node --version')}",
+        "put Node.js 26 or newer first on the PATH",
+    ),
+    "cargo": Need(
+        f"{_at_least('1.100', 'rustc --version')} && cargo clippy --version && cargo fmt --version",
+        "put Rust 1.100 or newer on the PATH, with clippy and rustfmt",
+    ),
     "helm4": Need(
         "type kubectl && helm version --short | grep ^v4",
         "put conda-forge's kubernetes-client and kubernetes-helm 4 on the PATH",

@@ -2,7 +2,7 @@
 
 Each function takes the program's directory. Builds download packages, so call them before entering a closed network.
 Their outputs are git-ignored, and are reused until a source file changes. A module that calls them needs the marker
-`needs` with go, maven, node22 or cargo.
+`needs` with go, maven, node or cargo.
 """
 
 from __future__ import annotations

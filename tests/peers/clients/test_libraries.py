@@ -29,7 +29,7 @@ from tests.peers.clients.scenario import LOG, PAGE, SERVER, Scenario, define_wid
 
 pytestmark = [
     pytest.mark.suite("libraries"),
-    pytest.mark.needs("go", "maven", "node22", "kube-apiserver"),
+    pytest.mark.needs("go", "maven", "node", "kube-apiserver"),
     pytest.mark.timeout(3600),  # the first test includes the builds
 ]
 
