@@ -15,7 +15,7 @@ from tests.check.parts import ROOT, source_files
 
 OUTPUT = ROOT / "build/programs"
 CARGO_OPTIONS = ("--quiet", "--locked", f"--target-dir={OUTPUT}/cargo")
-BUILD_CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
+BUILD_CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
 # Short-lived programs start faster without the optimizing compiler and the collector's threads.
 JAVA = ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 

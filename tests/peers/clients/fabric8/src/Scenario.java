@@ -27,7 +27,7 @@ public final class Scenario {
       .build();
   private static String namespace;
 
-  public static void main(String[] arguments) throws Exception {
+  static void main(String[] arguments) throws Exception {
     namespace = arguments[0];
     client.resource(configMap("applied", Map.of("greeting", "hello"))).fieldManager("scenario").serverSideApply();
 
@@ -54,7 +54,7 @@ public final class Scenario {
       try {
         informer.getStore().list().forEach(Scenario::writeBack);
         client.resource(configMap("write-" + number, Map.of())).create();
-        System.out.println("created write-" + number);
+        IO.println("created write-" + number);
       } catch (KubernetesClientException error) {
         System.err.println(error);
       }
@@ -91,7 +91,7 @@ public final class Scenario {
         .withLeaseDuration(Duration.ofSeconds(15))
         .withRenewDeadline(Duration.ofSeconds(10))
         .withRetryPeriod(Duration.ofSeconds(2))
-        .withLeaderCallbacks(new LeaderCallbacks(() -> {}, () -> {}, leader -> {}))
+        .withLeaderCallbacks(new LeaderCallbacks(() -> {}, () -> {}, _ -> {}))
         .build();
     while (true) {
       client.leaderElector().withConfig(election).build().run();
@@ -101,7 +101,7 @@ public final class Scenario {
   private static final class Reporter implements ResourceEventHandler<GenericKubernetesResource> {
     @Override
     public void onAdd(GenericKubernetesResource widget) {
-      System.out.println("saw " + widget.get("spec", "size"));
+      IO.println("saw " + widget.get("spec", "size"));
     }
 
     @Override

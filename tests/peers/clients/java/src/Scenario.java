@@ -30,7 +30,7 @@ public final class Scenario {
   private static CoreV1Api core;
   private static DynamicKubernetesApi widgets;
 
-  public static void main(String[] arguments) throws Exception {
+  static void main(String[] arguments) throws Exception {
     namespace = arguments[0];
     client = Config.defaultClient();
     core = new CoreV1Api(client);
@@ -59,7 +59,7 @@ public final class Scenario {
           writeBack(cached);
         }
         createConfigMap("write-" + number, Map.of());
-        System.out.println("created write-" + number);
+        IO.println("created write-" + number);
       } catch (ApiException | IllegalStateException error) { // the second is the dynamic client's network error
         System.err.println(error);
       }
@@ -108,7 +108,7 @@ public final class Scenario {
   private static final class Reporter implements ResourceEventHandler<DynamicKubernetesObject> {
     @Override
     public void onAdd(DynamicKubernetesObject widget) {
-      System.out.println("saw " + widget.getRaw().getAsJsonObject("spec").get("size").getAsInt());
+      IO.println("saw " + widget.getRaw().getAsJsonObject("spec").get("size").getAsInt());
     }
 
     @Override
