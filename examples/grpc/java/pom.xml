@@ -7,8 +7,8 @@
   <properties>
     <!-- Outside Steersman's source tree, pass -Dproto.dir=$PROTO_DIR. -->
     <proto.dir>${project.basedir}/../../../proto</proto.dir>
-    <grpc.version>1.85.0</grpc.version>
-    <protobuf.version>4.35.1</protobuf.version>
+    <grpc.version>1.86.0</grpc.version>
+    <protobuf.version>4.37.1</protobuf.version>
     <exec.mainClass>Hello</exec.mainClass>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
@@ -35,15 +35,15 @@
       <version>${protobuf.version}</version>
     </dependency>
     <dependency>
-      <groupId>com.fasterxml.jackson.dataformat</groupId>
+      <groupId>tools.jackson.dataformat</groupId>
       <artifactId>jackson-dataformat-yaml</artifactId>
-      <version>2.19.2</version>
+      <version>3.3.0</version>
     </dependency>
     <!-- With Bouncy Castle on the class path, grpc-java can read the kubeconfig's SEC 1 key. -->
     <dependency>
       <groupId>org.bouncycastle</groupId>
       <artifactId>bcpkix-jdk18on</artifactId>
-      <version>1.80</version>
+      <version>1.87</version>
     </dependency>
   </dependencies>
 
@@ -57,6 +57,24 @@
       </extension>
     </extensions>
     <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.7.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>enforce</goal>
+            </goals>
+            <configuration>
+              <rules>
+                <requireMavenVersion>
+                  <version>3.10</version>
+                </requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
       <plugin>
         <groupId>org.xolstice.maven.plugins</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
@@ -82,11 +100,12 @@
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.0</version>
+        <version>3.16.0</version>
         <configuration>
-          <release>17</release>
+          <release>25</release>
           <compilerArgs>
-            <arg>-Xlint:all,-classfile,-path,-processing</arg>
+            <!-- The generated messages do not pass the checks "fallthrough" and "serial". -->
+            <arg>-Xlint:all,-classfile,-fallthrough,-path,-processing,-serial</arg>
             <arg>-Werror</arg>
           </compilerArgs>
         </configuration>
@@ -94,7 +113,7 @@
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
-        <version>3.5.0</version>
+        <version>3.7.0</version>
       </plugin>
     </plugins>
   </build>

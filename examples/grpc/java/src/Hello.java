@@ -1,4 +1,3 @@
-import com.fasterxml.jackson.databind.ObjectMapper;
 import com.google.protobuf.ByteString;
 import io.grpc.Deadline;
 import io.grpc.ManagedChannel;
@@ -16,6 +15,7 @@ import io.steersman.v1.WatchEvent;
 import io.steersman.v1.WatchRequest;
 import java.io.IOException;
 import java.util.concurrent.TimeUnit;
+import tools.jackson.databind.ObjectMapper;
 
 /** Runs a pod through Steersman's gRPC API, prints its log, and deletes it. */
 public final class Hello {
@@ -63,16 +63,16 @@ public final class Hello {
         throw error;
       }
       for (Status.StatusCause cause : status.getCausesList()) {
-        System.out.println("refused: " + cause.getField() + ": " + cause.getReason());
+        IO.println("refused: " + cause.getField() + ": " + cause.getReason());
       }
     }
 
     Object pod = create("busybox");
-    System.out.println("created: " + pod.getName());
+    IO.println("created: " + pod.getName());
     try {
-      System.out.println("finished: " + waitUntilFinished(pod));
+      IO.println("finished: " + waitUntilFinished(pod));
       var logs = LogsRequest.newBuilder().setNamespace(namespace).setPod(pod.getName()).build();
-      streams.logs(logs).forEachRemaining(part -> System.out.print(part.getData().toStringUtf8()));
+      streams.logs(logs).forEachRemaining(part -> IO.print(part.getData().toStringUtf8()));
     } finally {
       objects.delete(DeleteRequest.newBuilder().setType(PODS).setNamespace(namespace).setName(pod.getName()).build());
     }
@@ -97,7 +97,7 @@ public final class Hello {
     var responses = objects.watch(request.build());
     while (responses.hasNext()) {
       for (WatchEvent event : responses.next().getEventsList()) {
-        String phase = json.readTree(event.getObject().getJson().newInput()).at("/status/phase").asText();
+        String phase = json.readTree(event.getObject().getJson().newInput()).at("/status/phase").asString();
         if (phase.equals("Succeeded") || phase.equals("Failed")) {
           return phase;
         }
