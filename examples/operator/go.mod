@@ -1,6 +1,6 @@
 module example.com/operator
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/onsi/gomega v1.39.0
