@@ -73,7 +73,9 @@ async fn upload(pods: &Api<Pod>, file: &str) -> Result<()> {
     let command = ["sh", "-c", "cat > /tmp/upload"];
     let mut process = pods.exec("server", command, &AttachParams::default().stdin(true)).await?;
     let status = process.take_status().context("no status")?;
-    process.stdin().context("no input")?.write_all(&std::fs::read(file)?).await?;
+    let mut input = process.stdin().context("no input")?;
+    input.write_all(&std::fs::read(file)?).await?;
+    input.shutdown().await?;
     status.await.context("the command has no result")?;
     Ok(())
 }
