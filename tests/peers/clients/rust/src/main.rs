@@ -122,7 +122,7 @@ async fn campaign(leases: &Api<Lease>) -> Result<()> {
 
 /// Requests have no timeout, so an unanswered one is abandoned.
 async fn repeat(pause_ms: u64, action: impl AsyncFn(u32) -> Result<()>) {
-    for number in 1.. {
+    for number in 1..=u32::MAX {
         match timeout(Duration::from_secs(10), action(number)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => eprintln!("{error}"),
