@@ -54,7 +54,9 @@ def test_a_project_keeps_its_orders_through_a_takeover_and_a_rollback_of_the_clu
 
     run(f"{STEER} cluster upgrade")
     order(release=1, orders=2)
-    assert "once" in ship(2).partition("Starting release")[0], "`up` must first say that it replaces each container once"
+    assert "once" in ship(2).partition("Starting release")[0], (
+        "`up` must first say that it replaces each container once"
+    )
     order(release=2, orders=3)
     run("steer compose rollback")
     order(release=1, orders=4)
