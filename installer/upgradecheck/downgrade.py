@@ -30,8 +30,9 @@ class Loss(NamedTuple):
 CHECKS: Final = {
     "compose-addresses": Loss(
         compose.virtual_addresses,
-        "when all nodes have gone back, run each command in its project's directory. Until then, a program that has "
-        "looked up a service's name, such as nginx, cannot reach it. The older version has no resolver at 127.0.0.11",
+        "when all nodes have gone back, run each command in its project's directory, with the files of its current "
+        "release. Until then, a program that has looked up a service's name, such as nginx, cannot reach it. The older "
+        "version has no resolver at 127.0.0.11",
         Status.WARNING,
         serves="0.9.0",
     ),

@@ -5,6 +5,7 @@ The project is `examples/django`. Its nginx looks up `web` only when it starts, 
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 
@@ -48,6 +49,8 @@ def test_a_project_keeps_its_orders_through_a_takeover_and_a_rollback_of_the_clu
     images = give(site, host, "images.tar", (tmp_path / "images.tar").read_bytes())
     site.on(host, "mount --mkdir -t tmpfs images /var/lib/containers")  # buildah cannot use the host's overlay root
     site.on(host, f'cp -r "$({STEER} lab examples)/{EXAMPLE.name}" ~/shop; echo DATABASE_PASSWORD=secret >~/shop/.env')
+    override = {"services": {"worker": {"secrets": ["key"]}}, "secrets": {"key": {"file": "key.txt"}}}
+    run(f"echo key >key.txt; echo '{json.dumps(override)}' >compose.override.yaml")
     run(f"/opt/old/bin/steer cluster init && steer image load {images}")
     ship(1)
     order(release=1, orders=1)
@@ -68,3 +71,4 @@ def test_a_project_keeps_its_orders_through_a_takeover_and_a_rollback_of_the_clu
     run(restart)
     await_output(site, host, curl, "Release 3: 5 ordered")
     order(release=3, orders=6)
+    assert run("steer compose exec -T worker cat /run/secrets/key") == "key\n"

@@ -18,7 +18,7 @@ from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman_cli.compose.conversion._claims import PROJECT, project_of
 from steersman_cli.compose.releases import _ownership, _publication, _states
-from steersman_cli.compose.releases._pinning import key_of
+from steersman_cli.compose.releases._pinning import SALT_KEY, key_of
 from steersman_cli.compose.releases._removal import FILES, INGRESSES, PARTS, VOLUMES
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.notfound import ignoring
@@ -110,9 +110,10 @@ class Objects:
         if key_of(manifest) in self.live:
             return
         # Serves 0.9.0: its `steer` knows its files by the keys in this annotation. The values would exceed its limit.
-        outline = manifest | {
-            field: dict.fromkeys(manifest[field], "") for field in manifest.keys() & {"data", "binaryData"}
-        }
+        # Its `restart` applies each file again, and would fail after the stop if that removed `immutable` or the salt.
+        outline = {field: value for field, value in manifest.items() if field != "immutable"}
+        for field in manifest.keys() & {"data", "binaryData"}:
+            outline[field] = {key: "" for key in manifest[field] if key != SALT_KEY}
         metadata = manifest["metadata"]
         annotations = metadata.get("annotations", {}) | {LAST_APPLIED: json.dumps(outline)}
         document = manifest | {"metadata": metadata | {"annotations": annotations}}
