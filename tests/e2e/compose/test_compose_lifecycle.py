@@ -63,10 +63,9 @@ def test_a_container_with_the_only_copy_is_kept_until_its_data_is_given_up(proje
     project.write(db=STORE)
     project.start_without_volumes()
     project("exec", "-T", "db", "touch", "/var/lib/store/rows")
-    unchanged = project.run("up", "--wait")
-    assert unchanged.returncode == 0
-    assert "keeps /srv/static, /var/lib/store inside its container" in unchanged.stderr
-    project.write(db=STORE | {"environment": {"LEVEL": "2"}})
+    kept = project.run("up", "--wait", "--no-recreate")
+    assert kept.returncode == 0
+    assert "keeps data in /srv/static, /var/lib/store" in kept.stderr
     for command in (("up", "--wait"), ("restart",), ("stop",)):
         refused = project.run(*command)
         assert refused.returncode == 1
