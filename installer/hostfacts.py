@@ -161,8 +161,16 @@ def free_mib(path: Path) -> int:
     return shutil.disk_usage(_existing(path)).free >> 20
 
 
+def _names(directory: Path) -> list[str]:
+    """List a directory that may be absent. Other errors are raised, which `glob` and `exists` would hide."""
+    try:
+        return [entry.name for entry in directory.iterdir()]
+    except (FileNotFoundError, NotADirectoryError):
+        return []
+
+
 def has_log(data: Path) -> bool:
-    return any((data / "control/raft").glob("snapshot-*"))
+    return any(name.startswith("snapshot-") for name in _names(data / "control/raft"))
 
 
 def initial_cluster(etc: Path) -> str:
@@ -173,8 +181,9 @@ def initial_cluster(etc: Path) -> str:
 
 def was_member(etc: Path, data: Path) -> bool:
     """Whether this host is, was, or has begun to become a member of an existing cluster."""
-    is_configured = (etc / "first-start").exists() or (etc / "pki/join-member.json").exists()
-    return has_log(data) or (etc / "pki/membership.json").exists() or (is_configured and not initial_cluster(etc))
+    pki = _names(etc / "pki")
+    is_configured = "first-start" in _names(etc) or "join-member.json" in pki
+    return has_log(data) or "membership.json" in pki or (is_configured and not initial_cluster(etc))
 
 
 def read(required: Requirements) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import stat
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -35,3 +36,19 @@ def _mode(path: Path) -> int | None:
     except ValueError:  # no file can have this name
         pass
     return None
+
+
+def entries(directory: Path) -> list[Path]:
+    """Return a directory's entries, or none if it is absent. `Path.glob` also finds none after any error."""
+    try:
+        return list(directory.iterdir())
+    except (FileNotFoundError, NotADirectoryError):
+        return []
+
+
+def walk(directory: Path) -> Iterator[Path]:
+    """Yield everything below a directory, in order, without following links to directories."""
+    for entry in sorted(entries(directory)):
+        yield entry
+        if not entry.is_symlink():
+            yield from walk(entry)

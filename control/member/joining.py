@@ -28,6 +28,7 @@ from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common import strictpath
 from steersman_common.text.shell import shell_command
 
 log = logging.getLogger("control.joining")
@@ -39,7 +40,7 @@ REMIND_EVERY_S: Final = 30.0  # how often the reason for waiting is logged again
 
 def has_log(data_dir: Path) -> bool:
     """Whether the data directory contains a Raft log, and so already belongs to a cluster."""
-    return any((data_dir / "raft").glob("snapshot-*"))
+    return any(entry.name.startswith("snapshot-") for entry in strictpath.entries(data_dir / "raft"))
 
 
 def lost_log_message(name: str, data_dir: Path) -> str:

@@ -228,7 +228,7 @@ def key_ids_on_disk(folder: Path, identities: Sequence[str], skipped: str = "") 
     markers = {MAGIC + identity.encode("ascii"): identity for identity in identities}
     overlap = len(MAGIC) + ID_LENGTH - 1
     used_ids: set[str] = set()
-    for path in sorted(folder.rglob("*")):
+    for path in strictpath.walk(folder):
         try:
             if not strictpath.is_file(path) or path.parent.name == skipped:
                 continue

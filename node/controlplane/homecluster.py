@@ -9,6 +9,7 @@ import logging
 from pathlib import Path
 
 from steersman._files import write_atomically
+from steersman_common import strictpath
 from steersman_common.cluster.identity import foreign_cluster
 
 log = logging.getLogger(__name__)
@@ -19,7 +20,7 @@ class HomeCluster:
 
     def __init__(self, data_dir: Path) -> None:
         self._path = data_dir / "cluster-uid"
-        self.uid = self._path.read_text(errors="replace").strip() if self._path.exists() else ""
+        self.uid = self._path.read_text(errors="replace").strip() if strictpath.exists(self._path) else ""
         self._is_saved = bool(self.uid)
 
     def accept(self, node: str, uid: str) -> None:

@@ -33,6 +33,7 @@ from node.host.isolation import InThread, in_thread
 from node.host.writer import BackgroundWriter, Outcome
 from steersman._files import write_atomically
 from steersman.clock import rfc3339
+from steersman_common import strictpath
 from steersman_common.kubelet.state import PodLocal
 
 log = logging.getLogger(__name__)
@@ -206,4 +207,4 @@ class Checkpoint:
             log.warning("cannot save the cluster's default for seccomp and AppArmor: %s", error)
 
     def load_confinement(self) -> bool:
-        return self._confinement.exists()
+        return strictpath.exists(self._confinement)

@@ -3,9 +3,13 @@
 import ast
 import errno
 import os
+from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from control.member import joining
+from installer import hostfacts
 from steersman_common import strictpath
 from tests.unit.source.modules import modules
 
@@ -38,3 +42,18 @@ def test_only_absence_is_an_answer(ask, tmp_path, monkeypatch):
         patch.setattr(os, "stat", fail)
         with pytest.raises(OSError, match="Input/output"):
             ask(tmp_path / "file")
+
+
+def test_a_directory_that_cannot_be_listed_is_not_empty(tmp_path, monkeypatch):
+    raft = tmp_path / "control" / "raft"
+    assert not joining.has_log(raft.parent)
+    raft.mkdir(parents=True)
+    (raft / "snapshot-1").touch()
+    assert list(strictpath.walk(tmp_path)) == [raft.parent, raft, raft / "snapshot-1"]
+    assert joining.has_log(raft.parent)
+    assert hostfacts.has_log(tmp_path)
+
+    monkeypatch.setattr(Path, "iterdir", Mock(side_effect=OSError(errno.EIO, os.strerror(errno.EIO))))
+    for ask in (joining.has_log, hostfacts.has_log, lambda path: list(strictpath.walk(path))):
+        with pytest.raises(OSError, match="Input/output"):
+            ask(tmp_path)

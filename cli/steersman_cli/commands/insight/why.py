@@ -156,14 +156,13 @@ def why(
     if output in DATA_FORMATS:
         documents: Any = [answer.to_dict() for answer, _ in answers]
         print_data(output, documents if files else documents[0])
-        return int(is_refused)
-    if fix:
+    elif fix:
         _fix(session, answers[0][0], yes=yes)
         if wait:
             _report_outcome(session, answers[0][0], work, timeout)
-        return 0
-    for answer, lines in answers:
-        print_answer(answer, lines)
+    else:
+        for answer, lines in answers:
+            print_answer(answer, lines)
     if is_refused:
         raise click.ClickException("the answer is incomplete, because you may not list pods: ask for the role view")
     return 0
