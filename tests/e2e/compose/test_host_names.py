@@ -107,7 +107,7 @@ def test_an_undo_finds_an_image_beyond_the_three_that_a_tag_keeps(lab: Lab, tmp_
         shop.run("build")
     lab.steer("rollout", "undo", "deployment/web", "-n", shop.name)
     eventually(lambda: shop.served() == page(1), "the first release runs")
-    lab.steer("image", "rollback", shop.name, "--to", digest)  # the registry has it, not only the node
+    lab.steer("-n", shop.name, "image", "rollback", shop.name, "--to", digest)  # the registry has it too
     shop.run("down", "--volumes")
 
 
@@ -137,5 +137,5 @@ def test_an_empty_cluster_gets_the_accepted_release_from_a_backup(shop: Shop, tm
     shop.lab.steer("backup", "create", *repository)
     with raised("ce", 1, 1, tmp_path, "--offline", "--no-images") as empty:
         restored = empty.steer("backup", "restore", "-n", shop.name, "--to", empty.nodes[0], *repository)
-        assert "image shop:latest restored" in restored or "image shop restored" in restored, restored
+        assert "shop:latest restored" in restored, restored
         assert Shop(empty, tmp_path, shop.name).served() == page(1)
