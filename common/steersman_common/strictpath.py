@@ -47,8 +47,8 @@ def entries(directory: Path) -> list[Path]:
 
 
 def walk(directory: Path) -> Iterator[Path]:
-    """Yield everything below a directory, in order, without following links to directories."""
+    """Yield everything below a directory, in order. Links and `lost+found`, which only root may list, are not entered."""
     for entry in sorted(entries(directory)):
         yield entry
-        if not entry.is_symlink():
+        if not entry.is_symlink() and entry.name != "lost+found":
             yield from walk(entry)

@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from control.member import joining
+from control.store import encryption
 from installer import hostfacts
 from steersman_common import strictpath
 from tests.unit.source.modules import modules
@@ -57,3 +58,18 @@ def test_a_directory_that_cannot_be_listed_is_not_empty(tmp_path, monkeypatch):
     for ask in (joining.has_log, hostfacts.has_log, lambda path: list(strictpath.walk(path))):
         with pytest.raises(OSError, match="Input/output"):
             ask(tmp_path)
+
+
+def test_a_data_directory_may_be_a_disk_of_its_own(tmp_path, monkeypatch):
+    (tmp_path / "lost+found").mkdir()
+    (tmp_path / "log").write_bytes(encryption.MAGIC + b"a" * encryption.ID_LENGTH)
+    iterdir = Path.iterdir
+
+    def as_member(path):
+        if path.name == "lost+found":
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
+        return iterdir(path)
+
+    monkeypatch.setattr(Path, "iterdir", as_member)
+    key = "a" * encryption.ID_LENGTH
+    assert encryption.key_ids_on_disk(tmp_path, [key], "backups") == {key}
