@@ -192,9 +192,8 @@ def check(host: Host, plan: Plan, cluster_ahead_s: float = 0.0) -> None:
     )
     cluster_flags = Flags.parse(plan.settings.control_flags)
     overlaps = []
-    if not strictpath.exists(
-        layout.unit(MEMBER if plan.agent is None else AGENT)
-    ):  # a host that runs must stay manageable
+    unit = layout.unit(MEMBER if plan.agent is None else AGENT)
+    if not strictpath.exists(unit):  # a host that runs must stay manageable
         members = list(map(host_of, plan.servers))
         overlaps = ranges.problems(cluster_flags, plan.address, members, runs_pods=plan.agent is not None)
     preflight.check_host(host, required, plan.agent, cluster_flags, overlaps)

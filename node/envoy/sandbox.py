@@ -25,6 +25,7 @@ from typing import Final
 from node.host import mounts
 from steersman import _seccomp as seccomp
 from steersman._seccomp import ALLOW, Argument, Rule
+from steersman_common import strictpath
 from steersman_common.network.ingressproxy import USER
 
 CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN = 10, 21
@@ -133,10 +134,8 @@ def _enter_root(folder: Path, pod_namespaces: Path | None) -> None:
 
 def _share_ports(pid: str) -> None:
     """Give the sockets of an Envoy that runs as root to Envoy's user. SO_REUSEPORT shares a port only within one user."""
-    descriptors = []
-    with suppress(FileNotFoundError):  # it has exited
-        descriptors = list(Path(f"/proc/{pid}/fd").iterdir())  # `glob` imports a module, which the new root may lack
-    for descriptor in descriptors:
+    # Not `glob`, which imports a module that the new root may lack.
+    for descriptor in strictpath.entries(Path(f"/proc/{pid}/fd")):
         with suppress(OSError):  # it was closed
             handle = os.open(descriptor, os.O_PATH)  # Envoy may reuse the number for a file at any time
             try:

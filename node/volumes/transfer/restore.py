@@ -107,9 +107,8 @@ class Restore:
         self.replaced = ""
 
     def _has_data(self) -> bool:
-        return (strictpath.is_dir(self._path) and any(self._path.iterdir())) or provisioned.has_data(
-            self._volume, self._notes
-        )
+        has_files = strictpath.is_dir(self._path) and any(self._path.iterdir())
+        return has_files or provisioned.has_data(self._volume, self._notes)
 
     def _was_used(self) -> bool:
         """Whether pods may have written to the present data. Otherwise an interrupted import left it."""

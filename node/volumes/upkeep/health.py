@@ -87,9 +87,8 @@ def observe(
             return None
         if not shared.is_shared(volume):
             disks.remember(path.parent, notes)
-        has_description = RESTORED_FROM in volume.metadata.annotations or strictpath.exists(
-            provisioned.description_of(path)
-        )
+        is_restored = RESTORED_FROM in volume.metadata.annotations
+        has_description = is_restored or strictpath.exists(provisioned.description_of(path))
         if not shared.is_shared(volume) or has_description:
             inventory.describe(volume, notes)
         requested = str(volume.spec["capacity"]["storage"])
