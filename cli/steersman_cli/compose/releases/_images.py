@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from steersman.config import ClusterConfig
-from steersman_cli.compose.conversion.convert import image_of
+from steersman_cli.compose.conversion._services import image_of
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _pinning
 from steersman_common.images.manifests import Manifest

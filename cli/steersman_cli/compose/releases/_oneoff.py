@@ -15,7 +15,8 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import SERVICE
-from steersman_cli.compose.conversion.convert import Conversion, published_ports
+from steersman_cli.compose.conversion._services import published_ports
+from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._states import ONE_OFF, POLL_S, Container

@@ -15,7 +15,7 @@ import msgspec
 from steersman.types.meta import ObjectMeta
 from steersman_cli import sleeping
 from steersman_cli.compose.conversion import scheduling
-from steersman_cli.compose.conversion.convert import written_volumes
+from steersman_cli.compose.conversion._services import written_volumes
 from steersman_cli.compose.releases import (
     _checks,
     _contents,

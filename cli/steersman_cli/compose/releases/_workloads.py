@@ -11,7 +11,7 @@ from steersman.clock import SystemClock, rfc3339_micro
 from steersman.document import Document
 from steersman_cli import sleeping
 from steersman_cli.compose.conversion import _binds
-from steersman_cli.compose.conversion.convert import written_volumes
+from steersman_cli.compose.conversion._services import written_volumes
 from steersman_cli.compose.releases import _removal, _states
 from steersman_cli.compose.releases._contents import RECORDED, Plan
 from steersman_cli.compose.releases._objects import Objects

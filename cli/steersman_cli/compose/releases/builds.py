@@ -7,7 +7,7 @@ from typing import Any
 
 from steersman.config import ClusterConfig
 from steersman_cli.compose.conversion import _platforms
-from steersman_cli.compose.conversion.convert import image_of
+from steersman_cli.compose.conversion._services import image_of
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _images
 from steersman_cli.images import targets

@@ -18,7 +18,8 @@ from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.images import adopt_running_images
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
 from steersman_cli.compose.conversion import _imagevolumes
-from steersman_cli.compose.conversion.convert import IMAGE_DIGEST_ANNOTATION, Conversion, image_of
+from steersman_cli.compose.conversion._services import image_of
+from steersman_cli.compose.conversion.convert import IMAGE_DIGEST_ANNOTATION, Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _images, _inspection, _namespace, _pinning, _replacements, _unsaved
 from steersman_cli.compose.releases._states import Service
