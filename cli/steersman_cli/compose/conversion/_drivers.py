@@ -1,12 +1,16 @@
-"""Named volumes whose `driver_opts` make them something else: a bind mount, an NFS export or a tmpfs."""
+"""A volume's `driver` and `driver_opts`: the class and size of its claim, or else a bind mount, NFS or a tmpfs."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from typing import Final
 
+from steersman import quantity
 from steersman.document import Document
 from steersman_cli.compose.conversion.notes import Notes
+from steersman_common.volumes.local import UNLIMITED
+
+NOMINAL_SIZE: Final = "10Gi"  # Kubernetes requires a size, also of a claim that has no limit
 
 # NFS options that only tune a mount. Others, such as sec, noexec and port, restrict it or are needed for it to work.
 _NFS_TUNING: Final = frozenset(
@@ -35,6 +39,20 @@ _NFS_TUNING: Final = frozenset(
         "wsize",
     ]
 )
+
+
+def set_storage(claim: Document, volume: Document | None, existing: Document | None) -> None:
+    """Give a claim's manifest its spec, and the annotations that go with it. An existing claim cannot shrink.
+
+    `volume` is the entry of the file's `volumes`, or None for an anonymous volume or a bind mount.
+    """
+    stated_size = ((volume or {}).get("driver_opts") or {}).get("size")
+    size = str(stated_size or NOMINAL_SIZE)
+    if existing is not None:
+        size = max(size, str(existing["spec"]["resources"]["requests"]["storage"]), key=quantity.units)
+    if not stated_size:
+        claim["metadata"].setdefault("annotations", {})[UNLIMITED] = "true"
+    claim["spec"] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
 
 
 def mount_of(volume: Document, notes: Notes, claim: str, existing: Collection[str]) -> Document | None:
