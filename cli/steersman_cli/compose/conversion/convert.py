@@ -43,6 +43,7 @@ from steersman_cli.compose.conversion import (
 from steersman_cli.compose.conversion._claims import PROJECT, object_name
 from steersman_cli.compose.conversion._services import ServiceConverter
 from steersman_cli.compose.conversion.notes import Finding, Notes
+from steersman_cli.compose.conversion.origins import Origin, Site
 from steersman_cli.compose.conversion.storage import Storage
 from steersman_cli.compose.loading.project import Project, ProjectError
 from steersman_common.pods import compose
@@ -67,6 +68,8 @@ class Conversion:
         definitions: by service, the keys that were converted.
         image_volumes: see `convert`.
         publish: see `convert`.
+        site: how this machine relates to the cluster.
+        origins: by claim, where its first files come from. An anonymous volume has no entry.
     """
 
     namespace: str
@@ -81,6 +84,8 @@ class Conversion:
     definitions: dict[str, Document] = field(default_factory=dict)
     image_volumes: Mapping[str, Sequence[str]] = field(default_factory=dict)
     publish: bool = False
+    site: Site = field(default_factory=Site)
+    origins: Mapping[str, Origin] = field(default_factory=dict)
 
     @property
     def documents(self) -> list[Document]:
@@ -169,6 +174,8 @@ def convert(
         definitions=project.services,
         image_volumes=dict(image_volumes or {}),
         publish=publish,
+        site=Site(is_lab=local),
+        origins=storage.origins,
     )
 
 

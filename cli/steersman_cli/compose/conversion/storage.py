@@ -16,6 +16,7 @@ from steersman.document import Document
 from steersman_cli.compose.conversion import _binds, _claims, _drivers, _imagevolumes, _privileges
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion.notes import Notes
+from steersman_cli.compose.conversion.origins import LocalDirectory, NamedVolume, Origin
 from steersman_cli.compose.conversion.scheduling import replicas
 from steersman_cli.compose.loading.project import ProjectError
 from steersman_common.pods.containeroptions import TMPFS_OPTION
@@ -83,6 +84,7 @@ class Storage:
         self._local = local
         self.objects: list[Document] = []
         self.notes: list[Notes] = []
+        self.origins: dict[str, Origin] = {}  # by claim
         self._driver_mounts: dict[str, Document] = {}  # named volumes that need no claim, as mounts without a target
         for key, volume in (project.get("volumes") or {}).items():
             self.notes.append(Notes(key, section="volumes"))
@@ -103,6 +105,9 @@ class Storage:
                 if warning := self._known.warning(name, object_name(key)):
                     self.notes.append(Notes(key, section="volumes"))
                     self.notes[-1].change(warning)
+            if key not in self._driver_mounts:
+                is_external = bool((volume or {}).get("external"))
+                self.origins[self.claim_of(key)] = NamedVolume(self._known.volume_name(key, volume), is_external)
         if self._local:
             return
         for name, service in (self._project.get("services") or {}).items():
@@ -126,6 +131,7 @@ class Storage:
         name = _unique_name("bind", portable)
         volume = name if portable == source else self._known.volume_name(name)  # each project has its own ./data
         self._bind_claims[source] = self._claim(volume, name, {_binds.BIND_SOURCE: portable})
+        self.origins[self._bind_claims[source]] = LocalDirectory(Path(source))
 
     def files(self) -> None:
         """Add a ConfigMap for each config and a Secret for each secret. Raises OSError."""
