@@ -42,6 +42,7 @@ PACKAGES = (
 PRIVATE_DIRECTORIES = {  # outside the overlay, because some programs need a real file system
     "/opt": "opt",
     "/root": "home",
+    "/srv": "srv",
     "/var/lib/containerd": "containerd",
     "/var/lib/steersman": "steersman",
 }

@@ -89,16 +89,17 @@ def _nginx(debian: Debian) -> BuiltImage:
 
 def _redis(debian: Debian) -> BuiltImage:
     files = debian.with_libraries(debian.find("redis-check-rdb"), "/usr/bin/redis-server")  # they are one program
+    files = list({file.path: file for file in (*files, *debian.programs("redis-cli"))}.values())
     command = ("redis-server", "--protected-mode", "no")
     return build([busybox_files(), files], command=command, env=(PATH,), working_dir="/data", volumes=("/data",))
 
 
 def _postgres() -> BuiltImage:
-    programs = [Path(database.program(name)) for name in ("postgres", "initdb", "pg_isready")]
+    programs = [Path(database.program(name)) for name in ("postgres", "initdb", "psql", "pg_isready")]
     home = programs[0].parents[1]
     files = [
         File("/usr/bin/start", POSTGRES_START.encode(), 0o755),
-        File("/usr/bin/pg_isready", link=str(programs[-1])),
+        *(File(f"/usr/bin/{client}", link=database.program(client)) for client in ("psql", "pg_isready")),
         File("/usr/share/zoneinfo/UTC", Path("/usr/share/zoneinfo/UTC").read_bytes()),
     ]
     for program in (*programs, home / "lib/plpgsql.so", home / "lib/dict_snowball.so"):
