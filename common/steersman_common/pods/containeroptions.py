@@ -1,8 +1,8 @@
 """Container settings that Docker has and Kubernetes lacks. `steer compose` writes them, and the agent acts on them.
 
-They are one pod annotation with a JSON object, and apply to the pod's regular containers. None grants a privilege: a pod
-could get the same effect from another image or command, and it can join only a pod of its namespace that allows it.
-So pod security admission does not need to read them.
+They are one pod annotation with a JSON object, and apply to the pod's regular containers. Only `devices` grants a
+privilege (see the module `devices`). For the others, a pod could get the same effect from another image or command, and
+it can join only a pod of its namespace that allows it.
 
 The keys are the fields of `ContainerOptions` in camelCase:
 
@@ -20,19 +20,22 @@ gets new namespaces at each restart.
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import Annotated, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
 from steersman.types import KubeObject
+from steersman_common.pods.devices import TUN_DEVICE as TUN_DEVICE  # noqa: PLC0414
+from steersman_common.pods.devices import NodeDevice
 from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 CONTAINER_OPTIONS: Final = "steersman.io/container-options"
 HEALTHY: Final = "steersman.io/Healthy"  # pod condition, with a Health as its reason
 HOST_GATEWAY: Final = "host-gateway"  # in `hosts`: the address of the pod's node
 TMPFS_OPTION: Final = r"(no)?(exec|suid|dev|atime)|r[ow]|(size|nr_inodes)=\d+[kKmMgG%]?|mode=[0-7]{1,5}|[ug]id=\d+"
-TUN_DEVICE: Final = "/dev/net/tun"
 IMAGE_INSPECTED: Final = "ImageInspected"  # the reason of a terminated container with `inspect_image`
+# Serves 0.9.0: its agent would ignore `devices`, but refuses this entry of `shares`, and quotes it.
+_DEVICES_GUARD: Final = "devices need Steersman 0.10 on the node"
 
 NamespaceKind = Literal["network", "ipc", "pid"]
 # The limits that protect a container from itself. Those that protect the node, such as memlock, cannot be changed.
@@ -81,7 +84,8 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
         shares: the namespaces of this pod that other pods may join.
         joins: the namespaces of other pods in which the containers run.
         no_network: the pod's own network namespace has only a loopback interface.
-        tun: the containers get TUN_DEVICE. Creating a tunnel with it needs NET_ADMIN.
+        tun: the containers get /dev/net/tun. Creating a tunnel with it needs NET_ADMIN.
+        devices: the node's devices that the containers get.
         ulimits: soft and hard limits. The runtime lowers them to its own hard limits.
         pids_limit: how many processes and threads each container may have; 0: no limit.
         inspect_image: the image is pulled, but nothing runs. The container terminates at once, and its message is a
@@ -103,6 +107,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
     ulimits: dict[Ulimit, tuple[_Limit, _Limit]] = {}
     pids_limit: Annotated[int, msgspec.Meta(ge=0, le=2**31)] = 0
     inspect_image: bool = False
+    devices: tuple[NodeDevice, ...] = ()
 
     def restarts(self, exit_code: int, reason: str, restart_count: int) -> bool:
         """Return whether to restart an exited container. A container that was lost with its host always restarts."""
@@ -127,7 +132,7 @@ def health_command(test: list[str]) -> tuple[str, ...]:
 def options_of(pod: KubeObject) -> ContainerOptions:
     """A pod's options. Raises ValueError if the annotation is invalid."""
     text = pod.metadata.annotations.get(CONTAINER_OPTIONS)
-    return _decoded(text) if text else NO_OPTIONS
+    return decoded(text) if text else NO_OPTIONS
 
 
 def valid_options_of(pod: KubeObject) -> ContainerOptions:
@@ -141,9 +146,21 @@ def valid_options_of(pod: KubeObject) -> ContainerOptions:
         return NO_OPTIONS
 
 
+def encoded(options: ContainerOptions) -> str:
+    """Return the value of the annotation."""
+    document = msgspec.to_builtins(options)
+    if options.devices:
+        document["shares"] = [*options.shares, _DEVICES_GUARD]
+    return msgspec.json.encode(document).decode()
+
+
 @lru_cache(maxsize=256)
-def _decoded(text: str) -> ContainerOptions:
+def decoded(text: str) -> ContainerOptions:
+    """Parse the value of the annotation. Raises ValueError."""
     try:
-        return msgspec.json.decode(text, type=ContainerOptions)
-    except msgspec.DecodeError as error:
+        document = msgspec.json.decode(text, type=dict[str, Any])
+        if isinstance(document.get("shares"), list):
+            document["shares"] = [kind for kind in document["shares"] if kind != _DEVICES_GUARD]
+        return msgspec.convert(document, ContainerOptions)
+    except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"the annotation {CONTAINER_OPTIONS} is invalid: {error}") from None
