@@ -23,7 +23,7 @@ from control.admission.podsecuritylevels import (
 from control.registry.fielderrors import ErrorList, keyed
 from steersman.document import Document
 from steersman.errors import ApiError, invalid
-from steersman_common.pods.securitystandards import PRIVILEGED, violations
+from steersman_common.pods.securitystandards import PRIVILEGED, host_devices, violations
 
 MAX_PODS: Final = 3_000  # pods checked when a namespace's labels change: a few tens of milliseconds
 # Where a workload's pod template is.
@@ -67,6 +67,16 @@ def _pod(request: Request, view: View) -> ApiError | None:
     return _check_pod(request, view, request.subject, enforce=True)
 
 
+def admit_user_switch(request: Request, view: View) -> ApiError | None:
+    """Check the pod in which a command is to run as another user. It may have been admitted under a laxer policy.
+
+    A pod that must not run as root has runAsNonRoot, which the agent applies when it has looked up the user.
+    """
+    if "PodSecurity" in view.config.disabled:
+        return None
+    return _check_pod(request, view, request.subject, enforce=True)
+
+
 def _significant_fields(pod: Mapping[str, Any]) -> tuple[Any, ...]:
     """Return the mutable fields that decide what a pod runs. A violating pod can still be changed in other ways."""
     images = [
@@ -79,7 +89,7 @@ def _significant_fields(pod: Mapping[str, Any]) -> tuple[Any, ...]:
         for key, value in (pod.get("metadata", {}).get("annotations") or {}).items()
         if any(name in key for name in _ANNOTATIONS)
     }
-    return images, annotations
+    return images, annotations, host_devices(pod.get("metadata", {}))
 
 
 def _check_pod(request: Request, view: View, pod: Mapping[str, Any], *, enforce: bool) -> ApiError | None:

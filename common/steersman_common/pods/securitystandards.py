@@ -9,7 +9,8 @@ skipped (`since`), and the others behave as they did then (`version`).
 Containers are checked in this order: init, regular, ephemeral. Root in a pod's own user namespace (hostUsers: false) has
 no privileges on the host, so some checks do not apply to such a pod (`relaxed`).
 
-Source: Kubernetes' Pod Security Standards and Pod Security Admission (KEP-2579), messages included.
+Source: Kubernetes' Pod Security Standards and Pod Security Admission (KEP-2579), messages included. Only the check
+of the container options is ours.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from typing import Any, Final
 
 import msgspec
 
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, decoded
 from steersman_common.pods.sysctls import SAFE_SINCE
 from steersman_common.wellknown import SECCOMP_OF_POD
 
@@ -172,6 +174,16 @@ def _host_namespaces(_metadata: Metadata, spec: Spec, _version: int) -> CheckRes
 def _host_path(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     names = [str(volume.get("name", "")) for volume in spec.get("volumes") or () if volume.get("hostPath") is not None]
     return ("hostPath volumes", _noun_with_names("volume", names)) if names else None
+
+
+def host_devices(metadata: Metadata) -> CheckResult:
+    """Check the container options. If they cannot be read, their devices are unknown."""
+    try:
+        options = decoded((metadata.get("annotations") or {}).get(CONTAINER_OPTIONS) or "{}")
+    except ValueError as error:
+        return "invalid container options", str(error)
+    paths = [device.source for device in options.devices if device.is_privileged]
+    return ("host devices", _noun_with_names("device", paths)) if paths else None
 
 
 def _host_ports(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
@@ -420,6 +432,7 @@ def _seccomp_restricted(_metadata: Metadata, spec: Spec, version: int) -> CheckR
 CHECKS: Final = (  # within a level, messages list the checks in this order
     Check("appArmorProfile", BASELINE, _app_armor),
     Check("capabilities_baseline", BASELINE, _capabilities_baseline),
+    Check("hostDevices", BASELINE, lambda metadata, _spec, _version: host_devices(metadata)),
     Check("hostNamespaces", BASELINE, _host_namespaces),
     Check("hostPathVolumes", BASELINE, _host_path),
     Check("hostPorts", BASELINE, _host_ports),

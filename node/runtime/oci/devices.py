@@ -1,4 +1,4 @@
-"""Devices in containers: all of this host's for privileged ones, block volumes, and those from device plug-ins."""
+"""Devices in containers: all of this host's for privileged ones, block volumes, and those that a plug-in or a pod names."""
 
 from __future__ import annotations
 
@@ -11,22 +11,27 @@ from pathlib import Path
 from typing import Any
 
 from node.runtime.interface import Device
+from steersman_common import strictpath
 
 # Devices that each container has privately, and other containers' device trees. containerd excludes the same.
 _EXCLUDED = frozenset(("console", "fd", "mqueue", "ptmx", "pts", "shm", ".lxc", ".lxd-mounts", ".udev"))
+_OWN_STREAMS = frozenset(("stdin", "stdout", "stderr"))  # links to the agent's own files
 
 
-def host_devices(root: str = "/dev") -> list[dict[str, Any]]:
-    """List all devices below a directory, in the OCI spec's form. Devices that vanish meanwhile are skipped."""
+def host_devices(root: str = "/dev", *, links: bool = False) -> list[dict[str, Any]]:
+    """List all devices below a directory, in the OCI spec's form. Devices that vanish meanwhile are skipped.
+
+    With `links`, a link to a device counts as that device. /dev/serial/by-id has nothing else.
+    """
     devices = []
     with suppress(OSError), os.scandir(root) as entries:
         for entry in entries:
-            if entry.name in _EXCLUDED:
+            if entry.name in _EXCLUDED or entry.name in _OWN_STREAMS:
                 continue
             with suppress(OSError):
-                status = entry.stat(follow_symlinks=False)
-                if stat.S_ISDIR(status.st_mode):
-                    devices += host_devices(entry.path)
+                status = entry.stat(follow_symlinks=links)
+                if entry.is_dir(follow_symlinks=False):
+                    devices += host_devices(entry.path, links=links)
                 elif stat.S_ISCHR(status.st_mode) or stat.S_ISBLK(status.st_mode):
                     devices.append(_device(entry.path, status))
     return sorted(devices, key=lambda device: str(device["path"]))
@@ -45,9 +50,11 @@ def named_devices(devices: Iterable[Device]) -> tuple[list[dict[str, Any]], list
 
 def _files(device: Device) -> list[tuple[str, str]]:
     """Return (host path, container path) pairs. A directory, such as /dev/snd, stands for all devices below it."""
+    if not strictpath.exists(Path(device.source)):
+        raise OSError(f"the node has no device {device.source}: connect it, or choose a node that has it")
     if not Path(device.source).is_dir():
         return [(device.source, device.destination)]
-    paths = [Path(entry["path"]) for entry in host_devices(device.source)]
+    paths = [Path(entry["path"]) for entry in host_devices(device.source, links=True)]
     if not paths:
         raise OSError(errno.ENODEV, "The directory contains no devices", device.source)
     return [(str(path), str(device.destination / path.relative_to(device.source))) for path in paths]
