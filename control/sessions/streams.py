@@ -37,6 +37,7 @@ from steersman.errors import ApiError, Cause, bad_request, not_found, unavailabl
 from steersman.types import KubeObject
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, streams_pb2
+from steersman_common.pods.execs import command_of
 from steersman_common.process.cancellation import cancel_all
 from steersman_common.volumes.data import State, claim_users, volume_state
 from steersman_common.wellknown import DEFAULT_CONTAINER
@@ -159,7 +160,7 @@ def _resolve_pod(feeds: Feeds, start: Frame) -> tuple[Frame, PodDocument]:
     request.namespace = request.namespace or "default"
     if not request.pod:
         raise bad_request("a pod name is required")
-    if kind == "exec" and not request.command:
+    if kind == "exec" and not command_of(request):
         raise bad_request("you must specify at least one command for the container")
     if kind == "dial" and not 0 < request.port < 65536:
         raise bad_request(f"invalid port {request.port}: must be between 1 and 65535")

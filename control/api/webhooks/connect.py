@@ -12,6 +12,8 @@ from typing import Any, Final
 from control import admission
 from control.api.context import ApiContext
 from control.ca.identity import Caller
+from steersman.v1.streams_pb2 import ExecStart
+from steersman_common.pods.execs import command_of
 
 KINDS: Final = {"exec": "Exec", "attach": "Attach", "portforward": "PortForward", "proxy": "Proxy"}
 
@@ -20,11 +22,11 @@ def options_of(start: Any) -> dict[str, Any]:
     """Return the first frame of a stream, as Kubernetes' options object for the connection."""
     options = {
         name: getattr(start, name)
-        for name in ("container", "stdin", "stdout", "stderr", "tty", "path")
+        for name in ("container", "stdin", "stdout", "stderr", "tty", "path", "user")
         if hasattr(start, name)
     }
-    if command := getattr(start, "command", ()):
-        options["command"] = list(command)
+    if isinstance(start, ExecStart):
+        options["command"] = list(command_of(start))
     if port := getattr(start, "port", 0):
         options["ports"] = [port]
     return options

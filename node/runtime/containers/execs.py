@@ -30,8 +30,8 @@ import msgspec
 from node.runtime.background import BackgroundTasks
 from node.runtime.client import CALL_S, RUNTIME, Containerd, failure, ignoring, wrap
 from node.runtime.containerd import containers_pb2, tasks_pb2
-from node.runtime.containers import signals
-from node.runtime.interface import EXEC_START_S, RuntimeFailure, Stream
+from node.runtime.containers import execusers, signals
+from node.runtime.interface import EXEC_START_S, RuntimeFailure, Security, Stream
 from node.runtime.stdio.inputs import Stdin
 from steersman._streamframes import FRAME_BYTES, enlarge_pipe, let_fill
 
@@ -58,8 +58,12 @@ async def start(
     tty: bool,
     stdin: bool,
     size: tuple[int, int] | None,
+    user: Security | None = None,
+    pid: int = 0,
 ) -> Exec:
     """Run argv in a container, with the user, environment and directory of its first process.
+
+    Another `user` is looked up in the files of that process, which has the ID `pid`.
 
     Raises:
         RuntimeFailure: ExecError: there is no such program, or the container is ending.
@@ -68,7 +72,12 @@ async def start(
     record = await client.containers.Get(
         containers_pb2.GetContainerRequest(id=container_id), metadata=client.metadata, timeout=CALL_S
     )
-    process = msgspec.json.decode(record.container.spec.value)["process"]
+    oci_spec = msgspec.json.decode(record.container.spec.value)
+    if user is not None:
+        if record.container.runtime.name != RUNTIME:  # the process may be a sandbox or a hypervisor
+            raise RuntimeFailure("ExecError", "only a container of runc can run a command as another user")
+        await execusers.switch(oci_spec, pid, user)
+    process = oci_spec["process"]
     process["args"], process["terminal"] = list(argv), tty
     if tty:
         process["env"].append("TERM=xterm")

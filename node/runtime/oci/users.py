@@ -15,6 +15,7 @@ from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure, Secur
 from steersman_common.kubelet.security import numeric_id
 
 MAX_KERNEL_ID: Final = 2**32 - 2  # for setresuid(2), the next one means "stay root"
+OWN_HOME: Final = "steersman/own-home"  # an annotation of the OCI spec: the image or the pod sets HOME
 
 
 @dataclass(frozen=True, slots=True)
