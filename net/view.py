@@ -123,11 +123,15 @@ class OpenPort(NamedTuple):
 
 
 class NodeEndpoint(NamedTuple):
-    """An address of this node, and a port on which it serves a LoadBalancer Service."""
+    """An address of this node, and a port on which it serves a LoadBalancer Service.
+
+    With `inside_only`, it serves only the pods and this host.
+    """
 
     address: str
     protocol: str
     port: int
+    inside_only: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,10 @@ EXPECTED_UNREADY: Final = "steersman.io/expected-unready"
 # On a Service of type LoadBalancer: the node that announces its address on the network. Written by the control plane.
 ANNOUNCED_BY: Final = "steersman.io/announced-by"
 
+# On the Service of a Compose service's published ports: the nodes that have run its pods, the most recent first,
+# separated by commas. Written by the control plane.
+PUBLISHED_ON: Final = "steersman.io/published-on"
+
 # On an Ingress or Gateway, "false": no certificates are ordered for it, and its Secrets are left alone.
 ACME_ENABLED: Final = "steersman.io/acme"
 

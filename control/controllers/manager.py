@@ -68,6 +68,7 @@ CONTROLLERS: Final = (
     "nodes.nodelifecycle:NodeLifecycle",
     "storage.persistentvolumes:PersistentVolumeController",
     "workloads.podautoscaler:HorizontalPodAutoscalerController",
+    "network.publishednodes:PublishedNodesController",
     "workloads.replicaset:ReplicaSetController",
     "workloads.replicaset:ReplicationControllerController",
     "workloads.resourcequota:ResourceQuotaController",

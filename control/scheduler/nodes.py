@@ -28,6 +28,7 @@ from control.scheduler.volumes import VolumeLookup
 from steersman import quantity
 from steersman.types import Namespace, Node
 from steersman.types.core import Taint
+from steersman_common.network.externaladdresses import public_addresses
 from steersman_common.volumes import failover
 from steersman_common.wellknown import HOSTNAME, UNREACHABLE_TAINT
 
@@ -55,6 +56,7 @@ class NodeTable:
         self.unschedulable: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.unreachable: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.has_btrfs: Mask = np.zeros(FIRST_ROWS, np.bool_)
+        self.has_public_address: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.marks: Marks = np.zeros(FIRST_ROWS, np.uint32)  # a hash of each node's name, to break ties
         self.labels: list[dict[str, str]] = []
         self.taints: list[tuple[Taint, ...]] = []
@@ -109,6 +111,7 @@ class NodeTable:
                 self.allocatable[index, row] = 0
         self.images.replace(row, node.status.images)
         self.has_btrfs[row] = failover.FEATURE in node.status.declared_features
+        self.has_public_address[row] = bool(public_addresses(node.status.addresses))
         if changed:
             self.alive[row] = True
             self.unschedulable[row] = node.spec.unschedulable
@@ -162,6 +165,7 @@ class NodeTable:
         self.alive = np.pad(self.alive, (0, added_rows))
         self.unschedulable = np.pad(self.unschedulable, (0, added_rows))
         self.has_btrfs = np.pad(self.has_btrfs, (0, added_rows))
+        self.has_public_address = np.pad(self.has_public_address, (0, added_rows))
         self.marks = np.pad(self.marks, (0, added_rows))
         self.unreachable = np.pad(self.unreachable, (0, added_rows))
         self._counts.resize(self.size)

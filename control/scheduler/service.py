@@ -174,7 +174,7 @@ class Scheduler:
         if change:
             self.nodes.set_node(new)
             self._requeue(change)
-        elif old is not None and old.status.images != new.status.images:
+        elif old is not None and (old.status.images, old.status.addresses) != (new.status.images, new.status.addresses):
             self.nodes.set_node(new)
 
     def _namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:

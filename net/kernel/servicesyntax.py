@@ -253,6 +253,23 @@ class Builder:
         for address in balancers:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
 
+    def inside_port(
+        self,
+        port: ServicePort,
+        protocol: int,
+        node_addresses: Sequence[str],
+        targets: list[Target],
+        cluster_cidrs: Sequence[str],
+    ) -> None:
+        """Add a port at this node's addresses for the pods and the host. For other clients, it remains the host's."""
+        if not node_addresses or not targets:
+            return
+        cluster_chain = self._chain("cluster", port, protocol, targets, before=())
+        chain = self._syntax.name("inside", self._service.namespace, self._service.name, protocol, port.port)
+        self._chains[chain] = self._syntax.from_inside(cluster_cidrs, cluster_chain)
+        for address in node_addresses:
+            self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
+
     def _firewalled(self, port: ServicePort, protocol: int, chain: str) -> str:
         """Return the chain that admits only the clients that may use the load balancer."""
         if self._sources is None:

@@ -107,9 +107,10 @@ def rules_of(
             builder.meshed_port(port, protocol, cluster_ips, internal_targets, proxy)
         else:
             builder.port(port, protocol, cluster_ips, internal_targets)
-        node_addresses = [
-            served.address for served in node_endpoints if (served.protocol, served.port) == (port.protocol, port.port)
-        ]
+        on_node = [served for served in node_endpoints if (served.protocol, served.port) == (port.protocol, port.port)]
+        inside_addresses = family.select(served.address for served in on_node if served.inside_only)
+        builder.inside_port(port, protocol, inside_addresses, external_targets, cluster_cidrs)
+        node_addresses = [served.address for served in on_node if not served.inside_only]
         node_addresses += external.balancer_addresses(service, port.protocol, port.port, external_addresses or {})
         balancers = [address for address, ports in held.items() if port in ports and address not in external_ips]
         if external_ips or balancers or node_addresses or port.node_port:

@@ -20,6 +20,7 @@ from steersman.types import Service
 from steersman_common.kubelet.admission import ports_of
 from steersman_common.network.ingressproxy import USER as ENVOY_USER
 from steersman_common.network.nodebalancer import condition_of, format_ports, port_name
+from steersman_common.network.publishedports import is_published_ports
 
 log = logging.getLogger(__name__)
 
@@ -72,10 +73,13 @@ class NodeBalancers:
         return frozenset((port.port, port.protocol) for service in self._services() for port in service.spec.ports)
 
     def _endpoints_of(self, service: Service) -> frozenset[NodeEndpoint]:
+        entries = service.status.load_balancer.ingress
+        own_entries = [entry for entry in entries if entry.ip in self.addresses]
+        # As with Docker, a container reaches every published port at its own host's address, such as `host-gateway`.
+        inside_only = not own_entries and is_published_ports(service) and not service.spec.load_balancer_source_ranges
         return frozenset(
-            NodeEndpoint(address, port.protocol, port.port)
-            for entry in service.status.load_balancer.ingress
-            if entry.ip in self.addresses
+            NodeEndpoint(address, port.protocol, port.port, inside_only)
+            for entry in (entries if inside_only else own_entries)
             for port in entry.ports
             if port_name(port.port, port.protocol) not in self.ports_in_use
             for address in self.addresses

@@ -347,6 +347,19 @@ def taken_ports(services: Iterable[Service], nodes: Iterable[Node]) -> dict[str,
     return taken
 
 
+def serving_nodes(slices: Iterable[EndpointSlice]) -> frozenset[str]:
+    """Return the nodes with serving endpoints.
+
+    Terminating pods count, because clients still use their node's address.
+    """
+    return frozenset(
+        endpoint.node_name
+        for endpoint_slice in slices
+        for endpoint in endpoint_slice.endpoints
+        if endpoint.node_name and (endpoint.conditions.ready is not False or endpoint.conditions.serving)
+    )
+
+
 def _host(node: Node | None) -> Host | None:
     if node is None or node.deleting or not node.internal_ip or EXCLUDED in node.metadata.labels:
         return None
@@ -422,7 +435,7 @@ class NodeBalancerController(Controller[str, View]):
         if not nodes:
             return View(services, (), enabled=False)
         serving = {
-            service.key: self._serving(service)
+            service.key: serving_nodes(self._slices.by_index("service", service.key))
             for service in services
             if service.spec.external_traffic_policy == "Local"
         }
@@ -439,15 +452,3 @@ class NodeBalancerController(Controller[str, View]):
         if is_claimed_by_kube_vip(service, self._metallb.switch):
             return metallb.left_to_others(service)
         return self._metallb.resolve(service)
-
-    def _serving(self, service: Service) -> frozenset[str]:
-        """Return the nodes with serving endpoints.
-
-        Terminating pods count, because clients still use their node's address.
-        """
-        return frozenset(
-            endpoint.node_name
-            for endpoint_slice in self._slices.by_index("service", service.key)
-            for endpoint in endpoint_slice.endpoints
-            if endpoint.node_name and (endpoint.conditions.ready is not False or endpoint.conditions.serving)
-        )

@@ -1,4 +1,4 @@
-"""The score plug-ins, with Kubernetes' weights."""
+"""The score plug-ins, with Kubernetes' weights. `published_ports` is our own."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from control.scheduler.scores import (
     least_allocated,
     node_affinity,
     pod_topology_spread,
+    published_ports,
     taint_toleration,
 )
 
@@ -21,4 +22,5 @@ DEFAULT: tuple[Score, ...] = (
     least_allocated.SCORE,
     balanced_allocation.SCORE,
     image_locality.SCORE,
+    published_ports.SCORE,
 )

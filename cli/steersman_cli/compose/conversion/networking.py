@@ -117,6 +117,8 @@ def published(name: str, service: Document, selector: Document, labelled: Labell
     balancer["spec"] = {"type": "LoadBalancer", "selector": selector, "ports": [*ports.values()]}
     if local:
         balancer["spec"]["loadBalancerIP"] = "127.0.0.1"
+    else:
+        balancer["spec"]["externalTrafficPolicy"] = "Local"  # as with Docker, the container sees the client's address
     return balancer
 
 

@@ -48,6 +48,8 @@ def service(old: Document | None, new: Document, running: Sequence[Document], wo
     """
     widened = copy.deepcopy(new)
     old = old or new
+    if keeps_client_address(new) and not keeps_client_address(old):  # Serves 0.9.0: every node answers until the switch
+        del widened["spec"]["externalTrafficPolicy"]
     for annotation in _NAME_LISTS:
         lists = [each["metadata"].get("annotations", {}).get(annotation) for each in (old, new)]
         if any(lists):
@@ -76,6 +78,10 @@ def service(old: Document | None, new: Document, running: Sequence[Document], wo
 
 def is_balancer(document: Document) -> bool:
     return bool(document["spec"].get("type") == "LoadBalancer")
+
+
+def keeps_client_address(document: Document) -> bool:
+    return bool(document["spec"].get("externalTrafficPolicy") == "Local")
 
 
 def ports_of(document: Document) -> dict[tuple[int, str], Document]:
@@ -144,7 +150,8 @@ def _named_ports(template: Document) -> dict[str, int]:
 
 def _is_equivalent(first: Document, second: Document) -> bool:
     """Whether two Services differ at most in the order of their ports."""
-    return ports_of(first) == ports_of(second) and first["metadata"] == second["metadata"]
+    first_spec, second_spec = (each["spec"] | {"ports": ports_of(each)} for each in (first, second))
+    return bool(first_spec == second_spec and first["metadata"] == second["metadata"])
 
 
 def _union(first: Iterable[T], second: Iterable[T] = ()) -> list[T]:

@@ -61,3 +61,12 @@ def test_the_rules_keep_source_ranges_and_leave_the_other_ports_to_the_host():
     chain = rules.elements["services", f"{OWN} . 6 . 80"].removeprefix("goto ")
     assert rules.chains[chain][0] == "ip saddr != { 198.51.100.0/24 } drop"
     assert ("balancers", OWN) not in rules.elements
+
+
+async def test_only_a_compose_port_of_another_node_is_served_for_this_nodes_containers():
+    assignments = Assignments()
+    balancers = NodeBalancers([OWN], assignments, Mock(), Mock(**{"monotonic.return_value": 0.0}), Mock())
+    document = service(1, at="192.0.2.9").to_dict()
+    document["metadata"]["labels"] = {"compose.steersman.io/project": "shop"}
+    assignments.objects["Service"]["default/web"] = Service.from_dict(document)
+    assert await balancers.endpoints() == {"default/web": {NodeEndpoint(OWN, "TCP", 1, inside_only=True)}}

@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 import click
 
 from steersman._client.reads import Reads
 from steersman_cli.commands.apps.compose.history import listing_format_option, releases_of
+from steersman_cli.commands.apps.compose.ports import published_ports
 from steersman_cli.commands.apps.compose.selection import Selection
-from steersman_cli.compose.conversion import _portnames
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._states import Container, Service
@@ -30,44 +30,6 @@ from steersman_common.pods.composereleases import Release, State
 
 LISTED_STATES: Final = ("created", "running", "restarting", "asleep", "unknown")  # without --all
 ENDED_STATES: Final = ("exited", "removing")
-
-
-class PublishedPort(NamedTuple):
-    """A container port of a service, and the address at which it is published."""
-
-    service: str
-    target: int | None
-    protocol: str
-    address: str
-
-    def __str__(self) -> str:
-        return (
-            f"{self.service}: http://{self.address}"
-            if self.protocol == "tcp"
-            else f"{self.service}: {self.address}/{self.protocol}"
-        )
-
-
-async def published_ports(selection: Selection, client: Reads) -> list[PublishedPort]:
-    """The published ports that have an address."""
-    ports = []
-    labels = f"{PROJECT}={selection.project_name}"
-    for service in await client.list("services", selection.namespace, labels=labels, fields="spec.type=LoadBalancer"):
-        spec, balancer = service["spec"], (service.get("status") or {}).get("loadBalancer") or {}
-        if SERVICE not in spec.get("selector", {}):
-            continue
-        for ingress in balancer.get("ingress", [])[:1]:
-            host = ingress.get("ip") or ingress.get("hostname")
-            ports += [
-                PublishedPort(
-                    spec["selector"][SERVICE],
-                    _portnames.number_of(port),
-                    port["protocol"].lower(),
-                    f"{host}:{port['port']}",
-                )
-                for port in spec["ports"]
-            ]
-    return ports
 
 
 async def _urls(selection: Selection, client: Reads) -> list[tuple[str, str]]:
@@ -278,10 +240,8 @@ def port(selection: Selection, service: str, container_port: int, protocol: str,
       steer compose port web 80
     """
     ports = selection.read(lambda client: published_ports(selection, client))
-    address = next(
-        (published.address for published in ports if published[:3] == (service, container_port, protocol)), None
-    )
-    if address is None:
+    addresses = [published.address for published in ports if published[:3] == (service, container_port, protocol)]
+    if not addresses:
         selection.check_services([service], selection.read(selection.services))
         raise click.ClickException(f"port {container_port}/{protocol} of service {service} is not published")
-    print_outcome(output, {"address": address}, address)
+    print_outcome(output, {"address": addresses[0]}, addresses[0])

@@ -14,9 +14,9 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_cli.commands.apps.compose import imagevolumes, watch
 from steersman_cli.commands.apps.compose.images import build_services, pull_services
-from steersman_cli.commands.apps.compose.inspection import published_ports
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
 from steersman_cli.commands.apps.compose.logs import LogFollower, LogStyle
+from steersman_cli.commands.apps.compose.ports import print_published_ports
 from steersman_cli.commands.apps.compose.stopping import stop_services, timeout_option
 from steersman_cli.compose.conversion._claims import SERVICE
 from steersman_cli.compose.conversion._sharing import missing_owner
@@ -193,8 +193,7 @@ async def _start(
     earlier = {container.pod.uid for container in await invocation.containers(client)}
     await invocation.runner(client).up(conversion, invocation.project, invocation.named, timeout_s, options)
     warnings = await _warnings(invocation, client, earlier)
-    for port in await published_ports(invocation, client):
-        print_line(str(port))
+    await print_published_ports(invocation, client)
     print_warnings(warnings)
     remover = invocation.remover(client)
     if urls := await _publication.urls(remover):
