@@ -18,6 +18,7 @@ from steersman_cli.compose.releases import (
     _contents,
     _failure,
     _namespace,
+    _ports,
     _publication,
     _records,
     _removal,
@@ -123,6 +124,7 @@ class Up:
         await _checks.unsaved_data(target.client, conversion, {name: existing[name] for name in names}, renewed)
         documents = [document for name in self._order for document in reversed(conversion.services[name])]
         _checks.owners(target, documents, existing)
+        await _ports.check_closing(target.client, conversion, self._released, target.objects.live, existing)
         for name in self._started:
             if name not in self._kept or existing[name].kind == "jobs":
                 await _checks.mounts(target.client, conversion, name, target.namespace)
