@@ -121,6 +121,7 @@ ROWS: Final[Mapping[str, Mapping[str, Row]]] = {
     },
     "steersman.v1.Cluster": {
         "Status": _cluster("get", "members")._replace(label="ClusterStatus"),
+        "Locate": Row(Check.NONE, Action("get", "locations")),  # only a node's own machine knows both of its IDs
         "CaStatus": _cluster("get", "members"),
         "Members": _cluster("list", "members"),
         "AddMember": _cluster("create", "members", _NAME),

@@ -46,6 +46,7 @@ READING_METHODS = {
     "Changes",
     "Problems",
     "Status",
+    "Locate",
     "Members",
     "CaStatus",
 }

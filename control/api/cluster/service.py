@@ -1,10 +1,14 @@
 """The cluster service: members, leadership, join tokens.
 
-Everything but `status` is done by the leader (`control.api.grpc.forwarding` sends calls there): tokens are counted in the
-log, and a member may only announce itself.
+Everything but `status` and `locate` is done by the leader (`control.api.grpc.forwarding` sends calls there):
+tokens are counted in the log, and a member may only announce itself.
 """
 
 from __future__ import annotations
+
+import os
+
+import msgspec
 
 from control.api.authorization import Access, require
 from control.api.cluster.members import MemberAddresses, Members
@@ -17,7 +21,12 @@ from control.ca.tokens import JoinTokens, TokenError, TokenInfo
 from control.raft.interface import MembershipError, NotLeaderError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request, not_found, unavailable
+from steersman.types import Node
 from steersman.v1 import cluster_pb2
+from steersman_common.nodes import machines
+from steersman_common.volumes.room import LAB_MACHINE_BOOT_ID
+
+_node = msgspec.json.Decoder(Node)
 
 
 class ClusterHandlers:
@@ -63,6 +72,16 @@ class ClusterHandlers:
             kubernetes_version=self._kubernetes_version,
             in_lab=self._in_lab,
         )
+
+    async def locate(self, request: cluster_pb2.LocateRequest, _caller: Caller) -> cluster_pb2.Location:
+        """Say whether this is a lab, and which node a machine is."""
+        with as_api_errors():
+            stored = await self._context.store.range(self._context.registry.find(kind="Node").prefix)
+        machine = machines.Machine(request.machine_id, request.boot_id)
+        node = machines.node_of(machine, (_node.decode(each.value) for each in stored.kvs))
+        # Vagrant's machines count as a lab too, but have files and addresses of their own.
+        is_lab = self._in_lab and os.access(LAB_MACHINE_BOOT_ID, os.F_OK)
+        return cluster_pb2.Location(is_lab=is_lab, node=node or "")
 
     async def create_join_token(
         self, request: cluster_pb2.CreateJoinTokenRequest, caller: Caller

@@ -130,6 +130,7 @@ class ClusterServicer(_Servicer):
         self._serve(
             self._here,
             Status=cluster.status,
+            Locate=cluster.locate,
             CheckBackupRepository=backups.check_repository,
             ExportKeys=snapshots.export_keys,
         )
