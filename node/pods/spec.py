@@ -13,6 +13,7 @@ from node.devices.injection import device_environment, with_devices
 from node.pods.host import PodHost
 from node.podspec.resources import resources
 from node.runtime import interface as rt
+from node.runtime.containers import fileaccess
 from steersman.types.core import (
     Container,
     Pod,
@@ -100,6 +101,7 @@ def container_spec(
         ulimits=tuple((name, *limits) for name, limits in options.ulimits.items()),
         pids_limit=options.pids_limit,
     )
+    spec = replace(spec, files=tuple(fileaccess.on_node(options.files, resolved.mounts, spec.mounts)))
     spec = with_devices(spec, devices)
     host.volumes.make_mount_points(pod, resolved.mounts, spec.mounts, (*options.tmpfs, *spec.image_volumes))
     return replace(spec, warnings=(*resolved.warnings, *_image_volume_warnings(resolved, spec)))

@@ -35,7 +35,7 @@ from steersman_common.kubelet.mounts import Mount as Mount  # noqa: PLC0414
 from steersman_common.kubelet.mounts import absolute as absolute  # noqa: PLC0414
 from steersman_common.kubelet.security import Security as Security  # noqa: PLC0414
 from steersman_common.kubelet.state import ProcessUser as ProcessUser  # noqa: PLC0414
-from steersman_common.pods.containeroptions import Healthcheck
+from steersman_common.pods.containeroptions import FileAccess, Healthcheck
 
 
 class RuntimeFailure(Exception):  # noqa: N818 - a failure, of the runtime
@@ -240,6 +240,7 @@ class ContainerSpec:
     devices: tuple[Device, ...] = ()
     tmpfs: tuple[tuple[str, tuple[str, ...]], ...] = ()  # memory file systems of this instance: path and mount options
     fill: tuple[str, ...] = ()  # destinations of mounts that get the image's files if they are empty
+    files: tuple[tuple[str, FileAccess], ...] = ()  # by their path on the node: the container's own copies
     cdi_devices: tuple[str, ...] = ()  # qualified names, such as nvidia.com/gpu=0
     annotations: tuple[tuple[str, str], ...] = ()  # for the OCI runtime and its hooks
     open_files: int = 0  # the soft and hard limit, as far as the host allows; 0 inherits the limits of containerd

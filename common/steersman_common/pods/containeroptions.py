@@ -41,6 +41,7 @@ NamespaceKind = Literal["network", "ipc", "pid"]
 # The limits that protect a container from itself. Those that protect the node, such as memlock, cannot be changed.
 Ulimit = Literal["as", "core", "cpu", "data", "fsize", "locks", "nofile", "nproc", "rss", "stack"]
 _Limit = Annotated[int, msgspec.Meta(ge=-1, le=2**63 - 1)]  # -1: unlimited
+_Id = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
 Health = Literal["", "Starting", "Healthy", "Unhealthy"]  # "": the container has no health check
 _Word = Annotated[str, msgspec.Meta(pattern=r"^\S+\Z")]
 _TmpfsOption = Annotated[str, msgspec.Meta(pattern=rf"^({TMPFS_OPTION})\Z")]
@@ -68,6 +69,14 @@ class Join(msgspec.Struct, frozen=True, omit_defaults=True):
     healthy: bool = False
 
 
+class FileAccess(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The mode and the owner of a file. The default owner is the container's user, with its group."""
+
+    mode: Annotated[int, msgspec.Meta(ge=0, le=0o777)]
+    user: _Id | None = None
+    group: _Id | None = None
+
+
 class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """The value of the annotation.
 
@@ -77,6 +86,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
         healthcheck: decides readiness, with the image's HEALTHCHECK as its defaults.
         fill: mount paths of volumes that get the image's files if they are empty.
         tmpfs: mount options by path. A tmpfs replaces the volume that is mounted there.
+        files: by path, for what a subPath of a ConfigMap or Secret provides. Other paths are ignored.
         hosts: lines of /etc/hosts as (name, address).
         restart: after which exits the container is restarted. Otherwise it stays terminated and the pod stays Running,
             so that its controller does not replace it.
@@ -97,6 +107,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
     healthcheck: Healthcheck | None = None
     fill: tuple[str, ...] = ()
     tmpfs: dict[str, tuple[_TmpfsOption, ...]] = {}
+    files: dict[str, FileAccess] = {}
     hosts: tuple[tuple[_Word, _Word], ...] = ()
     restart: Literal["always", "on-failure", "no"] = "always"
     max_restarts: int = 0

@@ -30,7 +30,7 @@ import msgspec
 from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd, explained, run_both, wrap
 from node.runtime.containerd import containers_pb2, snapshots_pb2, tasks_pb2, types_pb2
-from node.runtime.containers import records, rootfs
+from node.runtime.containers import fileaccess, records, rootfs
 from node.runtime.containers.imagevolumes import GC_ROOT
 from node.runtime.containers.records import LABEL
 from node.runtime.images.pull import Images
@@ -134,6 +134,8 @@ class ContainerCreator:
             if mount.destination in spec.fill:
                 await rootfs.fill_volume(layers, self._scratch, absolute(mount.destination), Path(mount.source))
         try:
+            if spec.files:
+                await in_thread(fileaccess.apply, spec.files, user)
             if labels is not None:
                 await in_thread(selinux.relabel, paths_to_relabel, labels.file)
             if idmapped_mounts is not None:
