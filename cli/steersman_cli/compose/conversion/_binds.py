@@ -1,20 +1,20 @@
-"""Detects bind mounts that hold data, and replaces them with claims if the nodes cannot see this machine's files.
-
-A Compose file uses the same syntax for source code (`./src:/app`) and for data (`./data:/var/lib/mysql`). An empty
-claim would hide the code that the image has, and a dropped mount would leave the data in the container. So a writable
-directory counts as data if it is empty or missing on this machine, or if it is mounted where programs keep their data.
-"""
+"""What claims and workloads record about bind mounts and anonymous volumes."""
 
 from __future__ import annotations
 
 import hashlib
 import os
-import re
 from collections.abc import Iterable
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Any, Final
 
-BIND_SOURCE: Final = "compose.steersman.io/bind-source"  # annotation of a claim: the directory that it replaces
+from steersman_cli.compose.conversion.origins import InPlace
+from steersman_cli.compose.loading.project import Project
+
+BIND_SOURCE: Final = "compose.steersman.io/bind-source"  # annotation of a claim: the directory that it stands for
+IN_PLACE: Final = (
+    "compose.steersman.io/in-place"  # annotation of a claim: the directory that it has adopted, as NODE:PATH
+)
 ANONYMOUS: Final = "compose.steersman.io/anonymous-volume"  # annotation of a claim: where its container mounts it
 # Annotation of an anonymous volume's claim: its service.
 ANONYMOUS_OF: Final = "compose.steersman.io/anonymous-volume-of"
@@ -24,39 +24,29 @@ DISPOSABLE: Final = "compose.steersman.io/disposable"  # annotation of an anonym
 # Annotation of a Deployment whose bind mounts and anonymous volumes keep their data in claims. A Deployment without it
 # comes from an earlier version, which kept that data in the container.
 DATA_IN_CLAIMS: Final = "compose.steersman.io/data-in-claims"
-_SYSTEM: Final = ("/dev", "/etc", "/proc", "/run", "/sys", "/var/run", "/var/lib/docker")
-_DATA_ROOTS: Final = ("/var/lib", "/var/opt", "/bitnami")
-_DATA_NAME: Final = re.compile(r"(.*[-_.])?(data|db|database|storage|uploads)|pgdata|oradata|datadir")
+ONLY_ADMINISTRATORS: Final = "let an administrator run the first `up`, or use a named volume"
 _PLACEHOLDERS: Final = frozenset((".gitkeep", ".gitignore", ".keep"))
 
 
-def is_data_path(target: str) -> bool:
-    """Whether a path in a container is a conventional place for data."""
-    path = PurePosixPath(target)
-    return any(map(path.is_relative_to, _DATA_ROOTS)) or any(map(_DATA_NAME.fullmatch, path.parts))
+def directory_of(project: Project) -> Path:
+    """Return the directory to which a project's relative paths refer."""
+    return Path(os.path.normpath(project.files[0].absolute().parent)) if project.files else Path.cwd()
 
 
 def has_files(source: Path) -> bool:
     """Whether a local directory has contents. An unreadable directory counts, because a database has taken it over."""
     try:
         return any(entry.name not in _PLACEHOLDERS for entry in source.iterdir())
-    except FileNotFoundError:
+    except (FileNotFoundError, NotADirectoryError):
         return False
     except PermissionError:
         return True
 
 
-def holds_data(mount: dict[str, Any]) -> bool:
-    """Whether a service writes data to this bind mount that must outlive its container."""
-    source = Path(mount["source"])
-    if mount.get("read_only") or any(map(source.is_relative_to, _SYSTEM)) or (source.exists() and not source.is_dir()):
-        return False
-    return is_data_path(mount["target"]) or not has_files(source)
-
-
-def portable_source(source: str, project_directory: Path) -> str:
-    """A mount's source in a form that is the same in every checkout of the project."""
-    return os.path.relpath(source, project_directory) if Path(source).is_relative_to(project_directory) else source
+def place_of(claim: dict[str, Any]) -> InPlace | None:
+    """Return the directory that a claim has adopted. Its volume may have been replaced since."""
+    node, _, path = claim["metadata"].get("annotations", {}).get(IN_PLACE, "").partition(":")
+    return InPlace(node, path) if path else None
 
 
 def digest(text: str) -> str:
@@ -97,7 +87,6 @@ def unsaved_paths(old: dict[str, Any], new: dict[str, Any], shared: Iterable[dic
         document["metadata"]["name"]
         for document in shared
         if document["metadata"].get("annotations", {}).keys() & {BIND_SOURCE, ANONYMOUS}
-        and DISPOSABLE not in document["metadata"]["annotations"]
     }
     before = _claims_by_path(old)
     return [path for path, claim in _claims_by_path(new).items() if claim in implicit and path not in before]

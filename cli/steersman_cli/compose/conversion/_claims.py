@@ -16,7 +16,6 @@ import itertools
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from steersman import quantity
 from steersman.document import Document
 from steersman_cli.compose.conversion import _binds
 from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE
@@ -32,12 +31,18 @@ _UNRECORDED: Final = "?"  # in VOLUME: the volume of the labelled project, until
 
 
 class Claims:
-    """A namespace's claims, as one project sees them. `mounted` are those that its existing services mount."""
+    """A namespace's claims, as one project sees them.
+
+    Attributes:
+        mounted: the claims that its existing services mount.
+        relocated: the claims that had a directory in place, and now have an ordinary volume.
+    """
 
     def __init__(self, project: str, existing: Iterable[Document] = (), mounted: Collection[str] = ()) -> None:
         self.project = project
         self.existing = {claim["metadata"]["name"]: claim for claim in existing}
-        self._mounted = mounted
+        self.mounted = mounted
+        self.relocated: set[str] = set()
         self._chosen: dict[str, str] = {}  # by volume name
         self._taken: set[str] = set()  # the chosen claims
 
@@ -59,7 +64,7 @@ class Claims:
             names = [preferred, dotted_name(volume), f"{preferred[:50]}-{_binds.digest(volume)}"]
             names = [name for name in names if name not in self._taken]
             usable = [name for name in reversed(names) if name in self.existing and self._may_use(name)]
-            usable.sort(key=lambda name: (name not in self._mounted, project_of(self.existing[name]) != self.project))
+            usable.sort(key=lambda name: (name not in self.mounted, project_of(self.existing[name]) != self.project))
             free = [name for name in names if name not in self.existing]
             self._chosen[volume] = self._recorded(volume) or [*usable, *free, self._numbered(preferred)][0]
             self._taken.add(self._chosen[volume])
@@ -72,7 +77,7 @@ class Claims:
 
     def _recorded(self, volume: str) -> str:
         names = [name for name, claim in self.existing.items() if volume in volumes_of(claim)]
-        return min(names, key=lambda name: name not in self._mounted, default="")
+        return min(names, key=lambda name: name not in self.mounted, default="")
 
     def _may_use(self, name: str) -> bool:
         """Whether a claim that has a fitting name, but no record of the volume, is that volume."""
@@ -80,7 +85,7 @@ class Claims:
         if project_of(claim) == self.project:
             return not volumes_of(claim) or _UNRECORDED in volumes_of(claim)
         has_owner = project_of(claim) or volumes_of(claim) or MANAGED_BY in claim["metadata"].get("labels", {})
-        return name in self._mounted or not has_owner
+        return name in self.mounted or not has_owner
 
     def is_handmade(self, name: str) -> bool:
         """Whether the user created a claim. The project mounts such a claim, but never changes or deletes it."""
@@ -89,8 +94,8 @@ class Claims:
             return False
         return claim["metadata"].get("annotations", {}).keys().isdisjoint((VOLUME, RESTORED_CLAIM))
 
-    def complete(self, claim: Document, volume: str, size: str) -> None:
-        """Fill in a claim's manifest. An existing claim keeps its project and its other volumes, and cannot shrink."""
+    def complete(self, claim: Document, volume: str) -> None:
+        """Fill in a claim's metadata. An existing claim keeps its project and its other volumes."""
         metadata, volumes = claim["metadata"], {volume}
         if old := self.existing.get(metadata["name"]):
             metadata["labels"][PROJECT] = project_of(old) or self.project
@@ -99,9 +104,7 @@ class Claims:
                 volumes.add(_UNRECORDED)
             elif project_of(old) == self.project:
                 volumes.discard(_UNRECORDED)
-            size = max(size, str(old["spec"]["resources"]["requests"]["storage"]), key=quantity.units)
         metadata["annotations"] = {VOLUME: ",".join(sorted(volumes))}
-        claim["spec"] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
 
     def warning(self, volume: str, preferred: str) -> str:
         """What may surprise the user about a volume's claim, or "". Choose the claims of all named volumes first."""

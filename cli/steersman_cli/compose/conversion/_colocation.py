@@ -11,10 +11,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _groups
+from steersman_cli.compose.conversion import _groups, _nodechoice
 from steersman_cli.compose.conversion._binds import ANONYMOUS
+from steersman_cli.compose.conversion._podstorage import PodStorage
 from steersman_cli.compose.conversion._sharing import Sharing
-from steersman_cli.compose.conversion.storage import PodStorage, Storage
+from steersman_cli.compose.conversion.origins import InPlace
+from steersman_cli.compose.conversion.storage import Storage
 from steersman_cli.compose.loading.project import Project
 from steersman_common.pods.compose import PLACEMENT_PREFIX
 
@@ -27,6 +29,8 @@ def colocate(
     nodes: Mapping[str, str],
 ) -> dict[str, str]:
     """Let each pod name the claims that must be on its node. Return why no node suits a service, by service."""
+    in_place = {claim: origin.node for claim, origin in storage.origins.items() if isinstance(origin, InPlace)}
+    nodes = {**nodes, **in_place}
     persistent = {
         claim["metadata"]["name"]
         for claim in storage.objects
@@ -41,13 +45,23 @@ def colocate(
         of_members[members] = {claim for member in members for claim in own[member]}
     together = dict(own)
     for name, part in sharing.items():
-        if (project.services[name].get("deploy") or {}).get("mode") != "global":
+        if not _nodechoice.is_global(project.services[name]):
             together[name] = own[name] | of_members[part.members]
     groups = _groups.connected(claims & persistent for claims in together.values())
+    tieable = {name: pod for name, pod in mounted.items() if not _nodechoice.is_global(project.services[name])}
+    _spread_ties(tieable, own, sharing, persistent)
     obstacles = {}
     for name, pod in mounted.items():
         if obstacle := conflict(together[name] if sharing[name].joins else own[name], nodes):
-            obstacles[name] = obstacle
+            pod.obstacles.append(obstacle)
+        for claim in sorted(own[name]):
+            if pod.node is not None and (nodes.get(claim) or pod.node) != pod.node:
+                pod.obstacles.append(
+                    f"it needs paths of node {pod.node}, but the claim {claim} is on {nodes[claim]}: "
+                    "move it with `steer volume move`"
+                )
+        if pod.obstacles:
+            obstacles[name] = "; ".join(dict.fromkeys(pod.obstacles))
         # An owner is scheduled first, so it names the claims of the services that join it.
         needed = together[name] if sharing[name].shares and not conflict(together[name], nodes) else own[name]
         unmounted = needed.union(companions(needed & persistent, groups, nodes)) - own[name]
@@ -55,6 +69,24 @@ def colocate(
             volume = f"{PLACEMENT_PREFIX}{number}"
             pod.volumes[volume] = {"name": volume, "persistentVolumeClaim": {"claimName": claim}}
     return obstacles
+
+
+def _spread_ties(
+    mounted: Mapping[str, PodStorage],
+    claims: Mapping[str, set[str]],
+    sharing: Mapping[str, Sharing],
+    persistent: set[str],
+) -> None:
+    """Tie a service to the node of another one with which it shares a claim or a namespace. It may start first."""
+    links = []
+    for name in mounted:
+        links.append(
+            {name, min(sharing[name].members, default=name), *(f"claim/{claim}" for claim in claims[name] & persistent)}
+        )
+    groups = _groups.connected(links)
+    for name, node in [(name, pod.node) for name, pod in mounted.items() if pod.node is not None]:
+        for other in groups[name] & mounted.keys():
+            mounted[other].node = mounted[other].node or node
 
 
 def placement_claims(spec: Document) -> set[str]:

@@ -12,9 +12,9 @@ import msgspec
 from steersman.document import Document
 from steersman_cli.compose.conversion import _privileges
 from steersman_cli.compose.conversion._claims import object_name
+from steersman_cli.compose.conversion._podstorage import PodStorage
 from steersman_cli.compose.conversion._sharing import Sharing
 from steersman_cli.compose.conversion.notes import Notes
-from steersman_cli.compose.conversion.storage import PodStorage
 from steersman_common.annotations import PUBLISH_ON_LOCALHOST
 from steersman_common.pods import sysctls
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, HOST_GATEWAY, ContainerOptions, Healthcheck
@@ -70,6 +70,7 @@ def options(
         healthcheck=_healthcheck(service.get("healthcheck") or {}),
         fill=tuple(storage.fill),
         tmpfs=storage.tmpfs,
+        files=storage.files,
         hosts=tuple(entry for entry in _extra_hosts(service, local=local) if not _is_host_alias(*entry)),
         restart="always" if always else "on-failure" if policy == "on-failure" else "no",
         max_restarts=0 if always else attempts,

@@ -23,12 +23,13 @@ from steersman_cli.compose.conversion import (
 )
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
 from steersman_cli.compose.conversion._isolation import Labelled
+from steersman_cli.compose.conversion._podstorage import PodStorage
 from steersman_cli.compose.conversion.containers import container, seconds
 from steersman_cli.compose.conversion.notes import Notes
-from steersman_cli.compose.conversion.storage import PodStorage
 from steersman_cli.compose.loading.project import Project
 from steersman_common.annotations import DNS_ALIASES
 from steersman_common.pods import compose
+from steersman_common.wellknown import HOSTNAME
 
 _UNLIMITED: Final = 2**31 - 1  # the backoffLimit of a Job that retries forever
 STOP_GRACE_S: Final = 10  # Docker's default
@@ -167,6 +168,7 @@ class ServiceConverter:
             "enableServiceLinks": False,
             "terminationGracePeriodSeconds": seconds(service.get("stop_grace_period"), STOP_GRACE_S),
             **({"volumes": [*storage.volumes.values()]} if storage.volumes else {}),
+            **({"nodeSelector": {HOSTNAME: storage.node}} if storage.node else {}),
             **scheduling.placement(service, selector, notes),
             **_pods.spec(service, notes, local=self.local, allowed_sysctls=self.allowed_sysctls),
         }

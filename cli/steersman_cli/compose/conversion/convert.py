@@ -43,7 +43,7 @@ from steersman_cli.compose.conversion import (
 from steersman_cli.compose.conversion._claims import PROJECT, object_name
 from steersman_cli.compose.conversion._services import ServiceConverter
 from steersman_cli.compose.conversion.notes import Finding, Notes
-from steersman_cli.compose.conversion.origins import Origin, Site
+from steersman_cli.compose.conversion.origins import Current, Origin, Site
 from steersman_cli.compose.conversion.storage import Storage
 from steersman_cli.compose.loading.project import Project, ProjectError
 from steersman_common.pods import compose
@@ -97,6 +97,9 @@ def convert(
     project: Project,
     *,
     local: bool,
+    node: str | None = None,
+    nodes: Mapping[str, Mapping[str, str]] | None = None,
+    current: Mapping[str, Current] | None = None,
     namespace: str = "",
     built: dict[str, str] | None = None,
     claims: Mapping[str, str] | None = None,
@@ -110,6 +113,9 @@ def convert(
     Args:
         project: the loaded Compose project.
         local: the cluster runs on this machine, and shares its files and its address.
+        node: the node that this machine is.
+        nodes: the labels of each node, if they are known.
+        current: what the project's workloads have of their nodes, by service.
         namespace: the objects' namespace. The default is named after the project.
         built: the digests of the images in the cluster's registry, by service.
         claims: the namespace's existing claims, each with its node or "".
@@ -132,14 +138,15 @@ def convert(
     hosts = _hosts.plan(project, notes, confirmed=publish)
     project = _definitions.effective(project, sharing, notes)
 
+    site = Site(is_lab=local, node=node, nodes=nodes)
     storage = Storage(
-        project.document,
+        project,
         labelled,
-        local=local,
-        directory=project.files[0].absolute().parent if project.files else None,
+        site=site,
         existing=claims or {},
         known=known or _claims.Claims(project.name),
-        image_volumes=image_volumes,
+        image_volumes=image_volumes or {},
+        current=current or {},
     )
     storage.claims()
     storage.files()
@@ -174,7 +181,7 @@ def convert(
         definitions=project.services,
         image_volumes=dict(image_volumes or {}),
         publish=publish,
-        site=Site(is_lab=local),
+        site=site,
         origins=storage.origins,
     )
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +21,32 @@ class Site:
     is_lab: bool = False
     node: str | None = None
     nodes: Mapping[str, Mapping[str, str]] | None = None
+
+
+class HostPath(NamedTuple):
+    """A path of the node that a container mounts."""
+
+    path: str
+    is_writable: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Current:
+    """What a service's workload has of its node.
+
+    Attributes:
+        mounts: its hostPaths, by their path in the container.
+        paths: all paths of the node that it names, also as devices.
+        node: the node that it is tied to, or that has all its containers.
+    """
+
+    mounts: Mapping[str, HostPath]
+    paths: frozenset[str]
+    node: str | None = None
+
+    def node_of(self, paths: Iterable[str]) -> str | None:
+        """Return the workload's node if it has one of these paths there already."""
+        return None if self.paths.isdisjoint(paths) else self.node
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from typing import Final
 from steersman.document import Document
 from steersman_cli.compose.conversion import _hosts, networking
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
-from steersman_cli.compose.conversion.storage import FILE_KEY
+from steersman_cli.compose.conversion._copies import FILE_KEY
 from steersman_cli.compose.releases import _pinning
 from steersman_common.changes import LAST_APPLIED
 

@@ -213,4 +213,4 @@ async def paths_at_risk(client: AsyncClient, old: Service, conversion: Conversio
     new = conversion.services[name][-1]
     paths = _binds.unsaved_paths(old.workload, new, conversion.shared)
     emptied = _binds.emptied_paths(old.workload, new)
-    return list(dict.fromkeys((*paths, *await _unsaved.with_files(client, old, emptied))))
+    return await _unsaved.with_files(client, old, dict.fromkeys((*paths, *emptied)))

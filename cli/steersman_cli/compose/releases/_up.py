@@ -14,6 +14,7 @@ from steersman_cli.compose.conversion import _binds, _claims, _sharing
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import (
+    _adoption,
     _checks,
     _contents,
     _failure,
@@ -124,6 +125,7 @@ class Up:
         await _checks.unsaved_data(target.client, conversion, {name: existing[name] for name in names}, renewed)
         documents = [document for name in self._order for document in reversed(conversion.services[name])]
         _checks.owners(target, documents, existing)
+        await _adoption.check(target, conversion)
         await _ports.check_closing(target.client, conversion, self._released, target.objects.live, existing)
         for name in self._started:
             if name not in self._kept or existing[name].kind == "jobs":
@@ -296,6 +298,7 @@ class Up:
                 if _claims.project_of(known.existing[name]) == target.project:
                     patch = {"metadata": {"labels": {_claims.PROJECT: None}}}
                     await target.client.patch(VOLUMES, name, patch, target.namespace)
+        await _adoption.adopt(target, self._conversion, self._confirmation())
         for document in self._conversion.shared:
             if document["kind"] in FILE_KINDS:
                 await target.objects.add_file(document)

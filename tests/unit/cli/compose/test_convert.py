@@ -3,7 +3,7 @@
 import pytest
 
 from steersman_cli.compose.conversion import scheduling
-from steersman_cli.compose.conversion._binds import DISPOSABLE
+from steersman_cli.compose.conversion._binds import ANONYMOUS
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.conversion.notes import Notes
@@ -103,15 +103,6 @@ def test_files_of_this_machine_are_mounted_in_a_lab_and_copied_to_machines(tmp_p
     assert (mount["mountPath"], mount["subPath"]) == ("/etc/nginx.conf", "content")
 
 
-def test_a_folder_that_machines_do_not_see_is_reported(tmp_path):
-    (tmp_path / "main.py").touch()
-    bind = {"type": "bind", "source": str(tmp_path), "target": "/src"}
-    ((path, why),) = converted({"web": {"volumes": [bind]}}, local=False).left_out
-    assert path == ("services", "web", "volumes")
-    assert str(tmp_path) in why
-    assert "lost with the container" in why
-
-
 @pytest.mark.parametrize("local", [True, False])
 @pytest.mark.parametrize("deploy", [{}, {"update_config": {"order": "start-first"}}])
 def test_two_containers_never_write_to_one_bind_mount(tmp_path, local, deploy):
@@ -147,20 +138,6 @@ def test_replicas_that_only_read_a_bind_mount_are_updated_without_downtime(tmp_p
     assert "affinity" not in spec["template"]["spec"]
 
 
-@pytest.mark.parametrize(("target", "contents"), [("/anywhere", ".gitkeep"), ("/var/lib/mysql", "ibdata1")])
-def test_a_data_directory_becomes_one_claim_on_machines(tmp_path, target, contents):
-    (tmp_path / contents).touch()
-    writes = {"type": "bind", "source": str(tmp_path), "target": target}
-    reads = {**writes, "target": "/backup", "read_only": True}
-    made = converted({"backup": {"volumes": [reads]}, "db": {"volumes": [writes]}}, local=False)
-    claim = one("PersistentVolumeClaim", made)["metadata"]["name"]
-    for name in ("backup", "db"):
-        (volume,) = one("Deployment", made, name)["spec"]["template"]["spec"]["volumes"]
-        assert volume["persistentVolumeClaim"] == {"claimName": claim}
-    assert made.left_out == ()
-    assert ("not copied" in made.changed[0][1]) == (contents != ".gitkeep")
-
-
 def test_the_claim_of_a_bind_mount_is_the_same_in_every_checkout(tmp_path):
     def claim_name(checkout, source):
         bind = {"type": "bind", "source": str(tmp_path / checkout / source), "target": "/data"}
@@ -171,12 +148,12 @@ def test_the_claim_of_a_bind_mount_is_the_same_in_every_checkout(tmp_path):
     assert claim_name("mine", "db/data") == claim_name("yours", "db/data") != claim_name("mine", "db-data")
 
 
-def test_an_anonymous_volume_with_data_outlives_its_container():
+def test_each_anonymous_volume_has_a_claim():
     mounts = [{"type": "volume", "target": target} for target in ("/data/db", "/app/node_modules")]
-    shared = converted({"web": {"volumes": mounts}}).shared
-    data, modules = (document for document in shared if document["kind"] == "PersistentVolumeClaim")
-    assert DISPOSABLE not in data["metadata"]["annotations"]
-    assert DISPOSABLE in modules["metadata"]["annotations"]
+    claims = [
+        each for each in converted({"web": {"volumes": mounts}}).shared if each["kind"] == "PersistentVolumeClaim"
+    ]
+    assert [claim["metadata"]["annotations"][ANONYMOUS] for claim in claims] == ["/data/db", "/app/node_modules"]
 
 
 def test_configs_and_secrets_are_files(tmp_path):

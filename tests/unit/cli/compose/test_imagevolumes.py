@@ -10,7 +10,7 @@ from steersman_cli.compose.conversion import _claims
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _inspection, _replacements, _states
-from tests.unit.cli.compose.conftest import options_of, template_of, unsafe_keys
+from tests.unit.cli.compose.conftest import options_of, template_of
 
 
 def project_of(**services):
@@ -61,8 +61,9 @@ def test_volumes_from_shares_the_volume_unless_the_file_mounts_something_there()
     assert claims_by_path(conversion, "other") == [("/data", None)]
 
 
-def test_replicas_with_a_data_volume_are_unsafe():
-    assert unsafe_keys(with_volumes({"db": ["/data"]}, db={"scale": 2})) == ["services.db.image"]
+def test_replicas_with_a_volume_only_warn():
+    (finding,) = with_volumes({"db": ["/data"]}, db={"scale": 2}).findings
+    assert (finding.path, finding.unsafe) == (("services", "db", "image"), False)
 
 
 def test_a_volume_never_gets_the_claim_of_an_earlier_container():

@@ -79,7 +79,7 @@ async def test_data_that_an_earlier_version_left_in_a_container_is_not_dropped(t
     mount = {"type": "volume"} if anonymous else {"type": "bind", "source": str(tmp_path)}
     new = project(volumes=[mount | {"target": "/www"}])
     with pytest.raises(StartError, match="keeps /www inside its container"):
-        await _checks.unsaved_data(AsyncMock(), convert(new, local=False), {"db": service}, ())
+        await _checks.unsaved_data(AsyncMock(), convert(new, local=False, node="a"), {"db": service}, ())
 
 
 @pytest.mark.parametrize(

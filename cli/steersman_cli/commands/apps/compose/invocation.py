@@ -2,27 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
-from urllib.parse import urlsplit
 
 import click
 
 from steersman import config as configuration
 from steersman._client.thread import shared_thread
 from steersman.client import AsyncClient
-from steersman.errors import ApiError
-from steersman.kubeconfig import server_of
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman.document import Document
+from steersman.types.storage import PersistentVolume
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import Claims
 from steersman_cli.compose.conversion.convert import Conversion, convert
+from steersman_cli.compose.conversion.origins import Site
 from steersman_cli.compose.loading.project import Project, ProjectError
-from steersman_cli.compose.releases import _cluster, _publication
+from steersman_cli.compose.releases import _cluster, _publication, _site
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
@@ -30,7 +31,9 @@ from steersman_cli.compose.releases.lock import Lock, held
 from steersman_cli.compose.releases.running import Author, ProjectRunner
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R
+from steersman_common.notfound import ignoring
 from steersman_common.pods import sysctls
+from steersman_common.volumes import inplace
 from steersman_common.volumes.local import SELECTED_NODE, node_of
 
 
@@ -57,16 +60,27 @@ class Invocation(Selection):
     publish: bool = False
     has_own_images: bool = False  # `adopt_running_images` has run
     lock: Lock | None = None  # inside `locked`
+    _site: Site | None = None
 
     @cached_property
     def cluster(self) -> configuration.ClusterConfig:
         return replace(self.session.registry_config(), namespace=self.namespace)
 
     @property
+    def site(self) -> Site:
+        """How this machine relates to the cluster. Inside `run`, use `read_site`."""
+        return self._site or self.run(self.read_site)
+
+    @property
     def is_local(self) -> bool:
-        """Whether the cluster is a lab on this machine."""
-        cluster = configuration.load(self.session.config, self.session.cluster)
-        return (urlsplit(server_of(cluster)).hostname or "").startswith("127.")
+        """Whether the cluster is a lab."""
+        return self.site.is_lab
+
+    async def read_site(self, client: AsyncClient) -> Site:
+        self._site = self._site or await _site.read(
+            client, configuration.load(self.session.config, self.session.cluster)
+        )
+        return self._site
 
     def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
         """Run `work` with a client for the project's namespace. Inside `locked`, it fails once the lock is lost."""
@@ -143,7 +157,10 @@ class Invocation(Selection):
         state = state or self.run(self.read_state)
         conversion = converted(
             project,
-            local=self.is_local,
+            local=self.site.is_lab,
+            node=self.site.node,
+            nodes=self.site.nodes,
+            current=_site.current(state.services),
             namespace=self.namespace,
             built=dict(digests or {}),
             claims=state.claim_nodes,
@@ -159,19 +176,21 @@ class Invocation(Selection):
 
     async def read_state(self, client: AsyncClient) -> ProjectState:
         remover = self.remover(client)
-        services = await remover.services()
+        services, _ = await asyncio.gather(remover.services(), self.read_site(client))
         claims = await remover.claims(services)
         may_publish = self.publish or await _publication.is_confirmed(remover, services)
-        return ProjectState(services, claims, await self._claim_nodes(client), may_publish)
-
-    async def _claim_nodes(self, client: AsyncClient) -> dict[str, str]:
+        volumes = await asyncio.gather(*(_volume_of(client, claim) for claim in claims.existing.values()))
         nodes = {}
-        for claim in (await client.list(PersistentVolumeClaim, self.namespace)).items:
-            nodes[claim.name] = claim.metadata.annotations.get(SELECTED_NODE, "")
-            with suppress(ApiError):  # the volume has the right node after a move, but few users may read it
-                if claim.spec.volume_name:
-                    nodes[claim.name] = node_of(await client.get(PersistentVolume, claim.spec.volume_name))
-        return nodes
+        for (name, claim), volume in zip(claims.existing.items(), volumes, strict=True):
+            if volume is None:
+                nodes[name] = claim["metadata"].get("annotations", {}).get(SELECTED_NODE, "")
+            elif inplace.is_in_place(volume):
+                nodes[name] = inplace.node_of(volume)
+            else:
+                nodes[name] = node_of(PersistentVolume.from_dict(volume))
+                if _binds.place_of(claim):
+                    claims.relocated.add(name)
+        return ProjectState(services, claims, nodes, may_publish)
 
     def runner(self, client: AsyncClient, lock: Lock | None = None) -> ProjectRunner:
         """`lock` is one from `holding`."""
@@ -181,6 +200,15 @@ class Invocation(Selection):
 
     def remover(self, client: AsyncClient) -> Remover:
         return Remover(client, self.project_name, self.namespace, say, cluster=self.cluster)
+
+
+async def _volume_of(client: AsyncClient, claim: Document) -> Document | None:
+    """Return a claim's volume. It has the right node after a move, but few users may read it."""
+    if name := claim["spec"].get("volumeName"):
+        with ignoring("Forbidden", "NotFound"):
+            volume: Document = await client.get("persistentvolumes", name)
+            return volume
+    return None
 
 
 def converted(project: Project, **options: Any) -> Conversion:

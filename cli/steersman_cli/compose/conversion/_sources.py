@@ -1,0 +1,225 @@
+"""Decides what a container gets for the source of a bind mount, outside a lab.
+
+A container gets the node's own path. Only the project's files, when `steer` runs elsewhere, are brought there:
+
+| source | `steer` runs on a node | `steer` runs elsewhere |
+|---|---|---|
+| a small file | copied | copied |
+| a writable directory of the project | a claim, in place | an ordinary claim, filled once |
+| a read-only directory of the project | a claim, in place | copied |
+| a writable directory outside it | a claim, in place | a claim, in place |
+| a system path, or anything else | hostPath | hostPath |
+
+Data never changes its place: a hostPath that a workload mounts wins, then an existing claim, then the table. A source
+inside a claim's directory is a subPath of that claim. The project's paths and those outside it never share a claim,
+because they are on different machines when `steer` runs elsewhere.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from steersman.document import Document
+from steersman_cli.compose.conversion import _binds, _copies, _nodechoice
+from steersman_cli.compose.conversion._claims import Claims, project_of
+from steersman_cli.compose.conversion.origins import Current, InPlace, LocalDirectory, Site
+
+# Every node has these paths, so they tie a service to none.
+_SYSTEM: Final = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/lib/docker", "/var/log", "/var/run")
+_CHANGING: Final = ("/dev", "/proc", "/sys", "/var/log")  # a copy of their files would be out of date at once
+
+
+class Use(NamedTuple):
+    """One bind mount of a service."""
+
+    service: str
+    definition: Document
+    mount: Document
+
+    @property
+    def source(self) -> Path:
+        return Path(os.path.normpath(self.mount["source"]))
+
+    @property
+    def is_writable(self) -> bool:
+        return not self.mount.get("read_only")
+
+    @property
+    def creates(self) -> bool:
+        """Whether a missing source is created."""
+        return bool(self.mount.get("bind", {"create_host_path": False}).get("create_host_path", True))
+
+
+@dataclass(frozen=True, slots=True)
+class Directory:
+    """A directory that has a claim, or gets one.
+
+    Attributes:
+        path: where this checkout of the project names it.
+        portable: the path as its claim records it.
+        origin: None if the claim has no files of this directory, or no node can be chosen for it.
+        existing: its claim, if the cluster has it.
+    """
+
+    path: Path
+    portable: str
+    origin: InPlace | LocalDirectory | None
+    existing: Document | None = None
+
+
+class NodePath(NamedTuple):
+    """A hostPath. With `ties`, only one node has its files. `node` is that node, if it is known already."""
+
+    path: str
+    ties: bool
+    node: str | None = None
+
+
+class Sources:
+    """The sources of all bind mounts of a project.
+
+    Args:
+        uses: those of all profiles, so that enabling one moves no data.
+        directory: the project's directory.
+        current: what the project's workloads mount, by service.
+    """
+
+    def __init__(
+        self, uses: Sequence[Use], site: Site, directory: Path, known: Claims, current: Mapping[str, Current]
+    ) -> None:
+        self._site = site
+        self._directory = directory
+        self._root = _work_tree(self._directory)
+        self._current = current
+        self._kept: dict[Path, NodePath] = {}
+        for use in uses:
+            if not _nodechoice.is_global(use.definition) and (kept := self._mounted_path(use)):
+                self._kept[use.source] = kept
+        claimable = [use for use in uses if self._may_have_claim(use)]
+        self.directories = {each.path: each for each in self._existing(known) if self._stays(each, claimable)}
+        homeless = [use for use in claimable if self._needs_claim(use) and self._containing(use.source) is None]
+        for source in sorted({use.source for use in homeless}):  # outer directories come first
+            if self._containing(source) is None:
+                self.directories[source] = self._new(source, [use for use in homeless if self._has(source, use.source)])
+
+    def in_project(self, source: Path) -> bool:
+        """Whether a path is one of the project's files. A project in / does not own the system's paths."""
+        systems = [system for system in _SYSTEM if source.is_relative_to(system)]
+        is_system = source == source.parent or any(not self._root.is_relative_to(system) for system in systems)
+        return source.is_relative_to(self._root) and not is_system
+
+    def is_small_file(self, use: Use) -> bool:
+        """Whether a mount gets the copy of a file."""
+        is_changing = not self.in_project(use.source) and any(map(use.source.is_relative_to, _CHANGING))
+        return not is_changing and _copies.is_small_file(use.source) and self._mounted_path(use) is None
+
+    def directory_of(self, use: Use) -> Directory | None:
+        """Return the directory whose claim serves a mount."""
+        return self._containing(use.source) if self._may_have_claim(use) else None
+
+    def inside(self, source: Path) -> list[Directory]:
+        """Return the directories with claims that are below a source."""
+        return [each for path, each in sorted(self.directories.items()) if path != source and self._has(source, path)]
+
+    def node_path(self, use: Use) -> NodePath | None:
+        """Return the hostPath of a mount that has no claim, or None if the project's files must be copied."""
+        if kept := self._kept_path(use):
+            return kept
+        if not self.in_project(use.source):
+            return NodePath(str(use.source), ties=not self._is_system(use.source))
+        return NodePath(str(use.source), ties=True, node=self._site.node) if self._site.node else None
+
+    def _is_system(self, source: Path) -> bool:
+        return not self.in_project(source) and (source == source.parent or any(map(source.is_relative_to, _SYSTEM)))
+
+    def _portable(self, source: Path) -> str:
+        """Return a source in a form that is the same in every checkout of the project."""
+        return os.path.relpath(source, self._directory) if self.in_project(source) else str(source)
+
+    def _mounted_path(self, use: Use) -> NodePath | None:
+        """Return the hostPath that a mount has in its service's workload, if its data must stay there."""
+        current = self._current.get(use.service)
+        old = current.mounts.get(use.mount["target"]) if current else None
+        if current is None or old is None or self._is_system(use.source):
+            return None
+        if self.in_project(use.source):  # the workload may come from another checkout
+            is_same = old.path.endswith(os.path.normpath(f"/{self._portable(use.source)}").rstrip("/"))
+            has_data = old.is_writable or (self._site.node is None and not _copies.is_small_file(use.source))
+        else:
+            is_same, has_data = Path(old.path) == use.source, old.is_writable
+        return NodePath(old.path, ties=True, node=current.node) if is_same and has_data else None
+
+    def _kept_path(self, use: Use) -> NodePath | None:
+        """Like `_mounted_path`, also for what is inside the hostPath of any service."""
+        if own := self._mounted_path(use):
+            return own
+        for path in (use.source, *use.source.parents):
+            if path in self._kept and self._has(path, use.source):
+                kept = self._kept[path]
+                return kept._replace(path=str(kept.path / use.source.relative_to(path)))
+        return None
+
+    def _may_have_claim(self, use: Use) -> bool:
+        is_directory = os.path.isdir(use.source) or not os.path.exists(use.source)  # noqa: PTH110, PTH112 - never raise
+        if not is_directory or _nodechoice.is_global(use.definition):
+            return False
+        return self._kept_path(use) is None
+
+    def _needs_claim(self, use: Use) -> bool:
+        if self.in_project(use.source):
+            return use.is_writable or self._site.node is not None
+        return use.is_writable and not self._is_system(use.source)
+
+    def _has(self, outer: Path, inner: Path) -> bool:
+        """Whether a subPath of `outer` can serve `inner`. A node does not follow a link out of a volume."""
+        if not inner.is_relative_to(outer) or self.in_project(outer) != self.in_project(inner):
+            return False
+        return self._site.node is None or Path(os.path.realpath(inner)).is_relative_to(os.path.realpath(outer))
+
+    def _containing(self, source: Path) -> Directory | None:
+        """Return the innermost directory with a claim. Only earlier versions and later outer mounts nest them."""
+        paths = (path for path in (source, *source.parents) if path in self.directories and self._has(path, source))
+        return next((self.directories[path] for path in paths), None)
+
+    def _existing(self, known: Claims) -> Iterable[Directory]:
+        for name, claim in sorted(known.existing.items(), key=lambda item: item[0] in known.mounted):
+            annotations = claim["metadata"].get("annotations", {})
+            portable = annotations.get(_binds.BIND_SOURCE)
+            # Each project has its own ./data, but projects in one namespace share an absolute path.
+            if portable is None or (project_of(claim) != known.project and not Path(portable).is_absolute()):
+                continue
+            path = Path(os.path.normpath(self._directory / portable))
+            origin: InPlace | LocalDirectory | None = None
+            if place := _binds.place_of(claim):
+                origin = None if name in known.relocated else place
+            elif self._site.node is None and self.in_project(path):
+                origin = LocalDirectory(path)
+            yield Directory(path, portable, origin, claim)
+
+    def _stays(self, directory: Directory, uses: Iterable[Use]) -> bool:
+        """Whether an existing claim still serves its directory. With `:ro`, the user asks for copies instead of a fill."""
+        if not isinstance(directory.origin, LocalDirectory) or not _binds.has_files(directory.path):
+            return True
+        return any(use.is_writable for use in uses if self._has(directory.path, use.source))
+
+    def _new(self, source: Path, uses: Sequence[Use]) -> Directory:
+        """`uses` are the mounts that the new claim serves."""
+        node = self._site.node
+        if not self.in_project(source):
+            nodes = (
+                self._current[use.service].node_of([str(use.source)]) for use in uses if use.service in self._current
+            )
+            node = _nodechoice.choose(self._site, (use.definition for use in uses), next(filter(None, nodes), None))
+        elif node is None:
+            return Directory(source, self._portable(source), LocalDirectory(source))
+        creates = all(use.creates for use in uses if use.source == source)
+        return Directory(source, self._portable(source), InPlace(node, str(source), creates) if node else None)
+
+
+def _work_tree(directory: Path) -> Path:
+    """Return the Git work tree that has a directory, or else the directory."""
+    return next((path for path in (directory, *directory.parents) if os.path.lexists(path / ".git")), directory)
