@@ -6,7 +6,7 @@ from node.runtime.interface import Device
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, ContainerOptions
-from steersman_common.pods.devices import TUN_DEVICE
+from steersman_common.pods.nodedevices import TUN_DEVICE
 
 
 def option_devices(pod: Pod, options: ContainerOptions) -> list[Device]:

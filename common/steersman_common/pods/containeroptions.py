@@ -1,7 +1,7 @@
 """Container settings that Docker has and Kubernetes lacks. `steer compose` writes them, and the agent acts on them.
 
 They are one pod annotation with a JSON object, and apply to the pod's regular containers. Only `devices` grants a
-privilege (see the module `devices`). For the others, a pod could get the same effect from another image or command, and
+privilege (see the module `nodedevices`). For the others, a pod could get the same effect from another image or command, and
 it can join only a pod of its namespace that allows it.
 
 The keys are the fields of `ContainerOptions` in camelCase:
@@ -25,8 +25,8 @@ from typing import Annotated, Any, Final, Literal
 import msgspec
 
 from steersman.types import KubeObject
-from steersman_common.pods.devices import TUN_DEVICE as TUN_DEVICE  # noqa: PLC0414
-from steersman_common.pods.devices import NodeDevice
+from steersman_common.pods.nodedevices import TUN_DEVICE as TUN_DEVICE  # noqa: PLC0414
+from steersman_common.pods.nodedevices import NodeDevice
 from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 CONTAINER_OPTIONS: Final = "steersman.io/container-options"

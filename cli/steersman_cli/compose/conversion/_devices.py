@@ -8,7 +8,7 @@ from steersman.document import Document
 from steersman_cli.compose.conversion._privileges import is_tun
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_common.kubelet.mounts import absolute
-from steersman_common.pods.devices import PERMISSIONS, NodeDevice
+from steersman_common.pods.nodedevices import PERMISSIONS, NodeDevice
 
 
 def node_devices(service: Document, notes: Notes) -> tuple[NodeDevice, ...]:
