@@ -38,6 +38,7 @@ class ClusterState:
         self.informed = False  # whether a view has ever been received
         self.peers: dict[str, Peer] = {}
         self.pod_addresses: dict[str, tuple[str, ...]] = {}  # of this node's pods, by UID; `PodNetwork` writes it
+        self.pod_namespaces: dict[str, str] = {}  # likewise, the paths of their network namespaces
         self.internal_addresses: frozenset[str] | None = None  # see `Names.internal_clients`; `PodNetwork` writes it
         self.compose_clients: Mapping[str, Client] | None = None  # likewise; None until the first view is applied
         self.slices = EndpointSliceCache()

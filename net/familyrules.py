@@ -8,7 +8,7 @@ from net import strictmesh
 from net.clusterstate import ClusterState
 from net.dns.entries import Client
 from net.ipam import gateway
-from net.kernel import mesh, sources
+from net.kernel import dockerresolver, mesh, sources
 from net.kernel.fixedrules import family_table
 from net.kernel.ruleset import NO_RULES, Element, Rules, RuleTable, Table
 from net.networkpolicies import NetworkPolicies
@@ -16,9 +16,10 @@ from net.services import virtual
 from net.services.modes import ServiceProxy
 from net.services.rules import host_port_rules
 from net.view import HostNetwork
-from steersman.types import Service
+from steersman.types import Pod, Service
 from steersman.types.core import ContainerPort
 from steersman_common.network.virtualaddresses import compose_service
+from steersman_common.pods.containeroptions import valid_options_of
 
 
 class FamilyRules:
@@ -81,12 +82,19 @@ class FamilyRules:
         self._compose_changes = self.policies.compose_changes
         pods = self.policies.compose_pods.values()
         local = {pod.pod for pod in pods if self.policies.is_local(pod)}
+        addresses = {pod.pod: pod.address for pod in pods if pod.pod in local}
         self.compose_clients = {
-            pod.address: Client(pod.address, pod.namespace, compose_service(pod.namespace, pod.labels))
-            for pod in pods
-            if pod.pod in local
+            addresses[pod.key]: self._dns_client(pod, addresses[pod.key])
+            for pod in self.policies.local_pods()
+            if pod.key in addresses
         }
         return {virtual.SOURCES_OWNER: virtual.source_rules(self._virtual, pods, local, self.family)}
+
+    def _dns_client(self, pod: Pod, address: str) -> Client:
+        own_addresses = (dockerresolver.ADDRESS, self.proxy.host.dns_ip)  # forwarding to these would loop
+        nameservers = tuple(server for server in valid_options_of(pod).dns if server not in own_addresses)
+        netns = self._cluster.pod_namespaces.get(pod.uid) if nameservers else None
+        return Client(address, pod.namespace, compose_service(pod.namespace, pod.metadata.labels), nameservers, netns)
 
     def for_strict_mesh(self) -> dict[str, Rules]:
         """Return the rules that close the local pods of strict Services, if they may have changed."""

@@ -206,6 +206,7 @@ class PodNetwork:
         # Record the attachment first, so that a concurrent drift check completes the link instead of removing it.
         self._links.attachments[name] = attachment
         self._cluster.pod_addresses[pod_uid] = addresses
+        self._cluster.pod_namespaces[pod_uid] = netns_path
         try:
             # Policies come first, before the pod can send or receive anything.
             await self._publish(lambda rules: rules.for_pod(pod_uid, addresses) | rules.for_strict_mesh())
@@ -236,6 +237,7 @@ class PodNetwork:
 
     async def _forget(self, pod_uid: str) -> None:
         self._cluster.pod_addresses.pop(pod_uid, None)
+        self._cluster.pod_namespaces.pop(pod_uid, None)
         await self._publish(lambda rules: rules.policies.detach(pod_uid) | rules.for_strict_mesh())
 
     async def apply_policies(self, policies: PolicyView) -> None:
@@ -296,6 +298,7 @@ class PodNetwork:
         """
         if not self._cluster.informed:  # the first view replaces the rules that protect an earlier run's pods
             self._cluster.pod_addresses = {**view.pod_addresses, **self._cluster.pod_addresses}
+            self._cluster.pod_namespaces = {**view.pod_namespaces, **self._cluster.pod_namespaces}
         self._cluster.view, self._cluster.informed = view, True
         async with self._syncing:
             if self._running is None:

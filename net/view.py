@@ -173,6 +173,7 @@ class NetworkView:
         node_endpoints: the Services that are served at this node's own addresses.
         custom_dns: the data of the ConfigMap `coredns-custom`.
         pod_addresses: the addresses of this node's pods by UID, as in the agent's records.
+        pod_namespaces: likewise, the paths of the network namespaces of the pods that an earlier agent has attached.
         proxy_health: the answer to load balancers' health checks of the node, or None if they are not served.
         reaches_members: whether this node uses the members' own addresses, and needs no way around NAT.
     """
@@ -187,5 +188,6 @@ class NetworkView:
     node_endpoints: Mapping[str, frozenset[NodeEndpoint]] = field(default_factory=dict)
     custom_dns: Mapping[str, str] = field(default_factory=dict)
     pod_addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    pod_namespaces: Mapping[str, str] = field(default_factory=dict)
     proxy_health: ProxyHealth | None = None
     reaches_members: bool = True

@@ -52,11 +52,16 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """A pod of a Compose project on this node. One from `compose run` has no `compose_service`."""
+    """A pod of a Compose project on this node. One from `compose run` has no `compose_service`.
+
+    A pod with its own `nameservers` for outside names also has `netns`, the path of its network namespace.
+    """
 
     address: str
     namespace: str
     compose_service: str | None = None
+    nameservers: tuple[str, ...] = ()
+    netns: str | None = None
 
 
 def entry_of(service: Service, slices: Collection[EndpointSlice]) -> Entry:

@@ -5,7 +5,8 @@ zone, including ExternalName targets, are forwarded to the host's nameservers. I
 names are refused, so that the client does not wait for a timeout.
 
 A pod of a Compose project gets Docker's order: its project's names, then the name as written, and the names of other
-namespaces only if that fails in any way.
+namespaces only if that fails in any way. If it has its own nameservers (`podupstream`), they replace the host's, and
+the administrator's rules for outside names.
 
 Failure: no client input raises. A message without a header is dropped, a malformed query gets FORMERR, and an internal
 error gets SERVFAIL.
@@ -27,8 +28,9 @@ from net.dns.entries import Client
 from net.dns.failures import REPORT_PREFIX, RecentResponses
 from net.dns.messages import EDNS_LIMIT, HEADER, fitted, pack, refusal, resource_records
 from net.dns.metrics import METRICS
+from net.dns.podupstream import PodUpstreams
 from net.dns.records import AAAA, CNAME, FORMERR, NOERROR, NOTIMP, NXDOMAIN, REFUSED, SERVFAIL, A, Answer, Record, Zone
-from net.dns.upstream import MAX_IN_FLIGHT, Upstream
+from net.dns.upstream import Upstream
 from steersman.clock import Clock
 
 if TYPE_CHECKING:
@@ -39,7 +41,7 @@ log = logging.getLogger(__name__)
 CACHE_SIZE = 4096  # answers kept; at some 200 bytes each, under 1 MB
 MAX_QUERY_BYTES = 4096  # a longer UDP query is cut off, and gets FORMERR
 TCP_IDLE_S = 10.0
-MAX_TCP_CONNECTIONS = 256
+MAX_TCP_CONNECTIONS = 512
 DATAGRAM_BATCH_SIZE = 64  # datagrams read per loop iteration, so that streams and upstream replies get a turn too
 DRAIN_TIMEOUT_S = 5.0  # how long shutdown waits for queries in flight; their clients wait no longer
 TRANSFERS = (251, 252)  # IXFR, AXFR: zone transfers, which are not offered
@@ -64,15 +66,17 @@ class DnsServer:
     """Answers DNS queries on the sockets that are passed to `start`."""
 
     def __init__(self, zone: Zone, upstream: Upstream, clock: Clock) -> None:
-        self.internal_clients: frozenset[str] = frozenset()  # addresses whose queries are never forwarded
+        self.internal_clients: frozenset[str] = frozenset()  # addresses whose queries the host never forwards
         self._zone = zone
         self._upstream = upstream
+        self._pod_upstreams = PodUpstreams(zone)
         self._clock = clock
         self._custom: CustomNames | None = None
         self._cache: dict[tuple[Client | None, bytes], tuple[bytes, int]] = {}
         self._cache_serial = 0
         self._recent = RecentResponses()
         self._tasks: set[asyncio.Task[None]] = set()
+        self._connections = 0
         self._datagrams: socket.socket | None = None
         self._server: asyncio.Server | None = None
 
@@ -101,6 +105,7 @@ class DnsServer:
         for task in self._tasks:
             task.cancel()
         self._upstream.close()
+        self._pod_upstreams.close()
 
     # --- answering --------------------------------------------------------------------------------------------------
 
@@ -130,20 +135,31 @@ class DnsServer:
             return _counted(refusal(query, FORMERR), FORMERR)
         if rcode := _rejection_code(query, record):
             return _counted(refusal(query, rcode), rcode)
+        has_own_servers = bool(pod and pod.nameservers)
         try:
             known = self._zone.answer(name, record.q.qtype, pod)
             in_project = self._zone.project_answer(name, record.q.qtype, pod) if pod and known.outside else None
-            if not in_project and self._custom and self._custom.affects(f"{name}.", record.q.qtype, client):
-                return Question(query, record, custom=self._custom, client=client)
+            custom = None if in_project or (has_own_servers and known.outside) else self._custom
+            if custom and custom.affects(f"{name}.", record.q.qtype, client):
+                return Question(query, record, custom=custom, client=client)
             answer = self._answer(query, record, in_project or known, client, stream=stream)
         except Exception:
             log.exception("cannot answer the DNS query for %r", name)
             return _counted(refusal(query, SERVFAIL), SERVFAIL)
-        if isinstance(answer, Question) and client in self.internal_clients:
-            # Docker answers SERVFAIL, at which musl would give up before it has tried all search domains.
-            failure = pack(self._reply(record, Answer(NXDOMAIN, outside=True)), record, stream=stream)
-            return self._last_resort(answer, failure, stream=stream)
+        if isinstance(answer, Question) and client in self.internal_clients and not has_own_servers:
+            return self._last_resort(answer, self._failure(answer, stream=stream), stream=stream)
         return answer
+
+    def _upstream_of(self, client: str) -> Upstream:
+        return self._pod_upstreams.of(client) or self._upstream
+
+    def _failure(self, question: Question, *, stream: bool) -> bytes:
+        """Return the response to an outside name that no nameserver has answered."""
+        if question.client not in self.internal_clients:
+            return refusal(question.query, SERVFAIL)
+        # Docker answers SERVFAIL, at which musl would give up before it has tried all search domains.
+        reply = self._reply(question.record, Answer(NXDOMAIN, outside=True), question.client)
+        return pack(reply, question.record, stream=stream)
 
     def _last_resort(self, question: Question, response: bytes, *, stream: bool) -> bytes:
         """Count and return the response to an outside name. If it is an error, a Compose pod may get a Service instead."""
@@ -152,7 +168,7 @@ class DnsServer:
         if pod and rcode != NOERROR and not question.target:
             name = str(record.q.qname).lower().rstrip(".")
             if answer := self._zone.fallback_answer(name, record.q.qtype, pod):
-                return _counted(pack(self._reply(record, answer), record, stream=stream), answer.rcode)
+                return _counted(pack(self._reply(record, answer, question.client), record, stream=stream), answer.rcode)
         return _counted(response, rcode)
 
     def _answer(
@@ -161,19 +177,19 @@ class DnsServer:
         kind = int(record.q.qtype)
         pod = self._zone.clients.get(client)
         outside = answer.outside  # such an answer is not cached: the host may get a nameserver at any time
-        if outside and self._upstream:
+        if outside and self._upstream_of(client):
             return Question(query, record, client=client)
         if answer.records and answer.records[0].type == CNAME and kind != CNAME:
             target = str(answer.records[0].data)
             target_answer = self._zone.answer(target, kind, pod)
             outside = target_answer.outside
-            if outside and self._upstream:
+            if outside and self._upstream_of(client):
                 return Question(query, record, answer.records, target, client=client)
             if not outside:  # a cluster name without an address counts as nonexistent
                 answer = (
                     Answer(records=(*answer.records, *target_answer.records)) if target_answer.records else Answer()
                 )
-        reply = pack(self._reply(record, answer), record, stream=stream)
+        reply = pack(self._reply(record, answer, client), record, stream=stream)
         if answer.outside:
             return self._last_resort(Question(query, record, client=client), reply, stream=stream)
         # Several records are rotated on each answer, to spread clients.
@@ -183,8 +199,8 @@ class DnsServer:
             self._cache[pod, bytes(query[2:])] = (reply[2:], answer.rcode)
         return _counted(reply, answer.rcode)
 
-    def _reply(self, record: DNSRecord, answer: Answer) -> DNSRecord:
-        reply = record.reply(ra=1 if self._upstream else 0, aa=0 if answer.outside else 1)
+    def _reply(self, record: DNSRecord, answer: Answer, client: str) -> DNSRecord:
+        reply = record.reply(ra=1 if self._upstream_of(client) else 0, aa=0 if answer.outside else 1)
         reply.header.rcode = answer.rcode
         records = answer.records
         if len(records) > 1 and records[0].type in (A, AAAA) and not answer.ordered:
@@ -209,9 +225,9 @@ class DnsServer:
             lookup = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
             lookup.add_ar(EDNS0(udp_len=EDNS_LIMIT))
             query = bytes(lookup.pack())
-        upstream_reply = await self._upstream.ask(query, stream=stream)
+        upstream_reply = await self._upstream_of(question.client).ask(query, stream=stream)
         if upstream_reply is None:
-            return refusal(question.query, SERVFAIL)
+            return self._failure(question, stream=stream)
         if not question.target:
             return upstream_reply if stream else fitted(upstream_reply, query, record)
         try:
@@ -243,7 +259,7 @@ class DnsServer:
         """Answer a UDP query immediately, or start a task that forwards it upstream."""
         began = self._clock.monotonic()
         answer = self.respond(query, stream=False, client=client[0])
-        if isinstance(answer, Question) and not answer.custom and self._upstream.busy:
+        if isinstance(answer, Question) and not answer.custom and self._upstream_of(client[0]).busy:
             answer = self._last_resort(answer, refusal(query, REFUSED), stream=False)
         if isinstance(answer, bytes):
             self._send(answer, client, began)
@@ -267,10 +283,11 @@ class DnsServer:
     async def _serve_stream(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
         peer = writer.get_extra_info("peername")
-        if task is None or peer is None or len(self._tasks) >= MAX_TCP_CONNECTIONS + MAX_IN_FLIGHT:
+        if task is None or peer is None or self._connections >= MAX_TCP_CONNECTIONS:
             writer.close()
             return
         self._tasks.add(task)
+        self._connections += 1
         try:
             while True:
                 async with asyncio.timeout(TCP_IDLE_S):
@@ -288,6 +305,7 @@ class DnsServer:
             pass
         finally:
             self._tasks.discard(task)
+            self._connections -= 1
             writer.close()
 
 

@@ -11,6 +11,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from dnslib import DNSRecord
 
@@ -112,12 +113,15 @@ class Upstream:
         except (TimeoutError, OSError, asyncio.IncompleteReadError):
             return None
 
+    async def _socket(self, family: int, kind: int) -> socket.socket:
+        """Return a new non-blocking socket. Raises OSError."""
+        return socket.socket(family, kind | socket.SOCK_NONBLOCK)
+
     async def _ask_by_datagram(self, query: bytes, nameserver: str, port: int) -> bytes:
         """Send a UDP query. Each query gets a new socket, because the source port guards against forged responses."""
         loop = asyncio.get_running_loop()
-        # This looks nothing up. It finds the address family, and the interface of an address such as fe80::1%eth0.
-        family, *_, address = socket.getaddrinfo(nameserver, port, flags=socket.AI_NUMERICHOST)[0]
-        with socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as channel:
+        family, address = _socket_address(nameserver, port)
+        with await self._socket(family, socket.SOCK_DGRAM) as channel:
             channel.connect(address)
             await loop.sock_sendall(channel, query)
             while True:
@@ -126,7 +130,15 @@ class Upstream:
                     return response
 
     async def _ask_by_stream(self, query: bytes, nameserver: str, port: int) -> bytes:
-        reader, writer = await asyncio.open_connection(nameserver, port, ssl=self._tls, server_hostname=self._tls_name)
+        family, address = _socket_address(nameserver, port)
+        tls_name = (self._tls_name or nameserver) if self._tls else None
+        channel = await self._socket(family, socket.SOCK_STREAM)
+        try:
+            await asyncio.get_running_loop().sock_connect(channel, address)
+            reader, writer = await asyncio.open_connection(sock=channel, ssl=self._tls, server_hostname=tls_name)
+        except BaseException:
+            channel.close()
+            raise
         try:
             writer.write(len(query).to_bytes(2, "big") + query)
             length = int.from_bytes(await reader.readexactly(2), "big")
@@ -135,3 +147,9 @@ class Upstream:
             return await reader.readexactly(length)
         finally:
             writer.close()
+
+
+def _socket_address(nameserver: str, port: int) -> tuple[int, tuple[Any, ...]]:
+    """Return the family and the socket address, with the interface of one such as fe80::1%eth0. Nothing is looked up."""
+    family, *_, address = socket.getaddrinfo(nameserver, port, flags=socket.AI_NUMERICHOST)[0]
+    return family, address

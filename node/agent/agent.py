@@ -199,6 +199,7 @@ class Agent:
         for uid, record in records.items():
             if record.local.ip and record.local.netns:
                 parts.data_plane.addresses.adopt(uid, record.local.ip, record.local.second_ip)
+                parts.data_plane.network.adopted_namespaces[uid] = record.local.netns
                 with suppress(msgspec.MsgspecError, ValueError):  # `_adopt_pods` reports it
                     parts.assignments.seed(bytes(record.document))
         await parts.data_plane.restore(knows_cluster=knows_cluster)

@@ -114,6 +114,7 @@ class Networking:
         self._reaches_members = reaches_members
         self._endpoint_slices = endpoint_slices or (lambda: dict(assignments.objects["EndpointSlice"]))
         self._namespaces = namespaces
+        self.adopted_namespaces: dict[str, str] = {}  # the paths in an earlier agent's records, by the pod's UID
         self.facts: NetworkRecord | None = None
         self.problem = "the pod network is not set up yet"
         self.encryption: EncryptionStatus | None = None
@@ -306,6 +307,7 @@ class Networking:
                 for pod in objects["Pod"].values()
                 if not pod.finished and (addresses := self._addresses.get(pod.uid))
             },
+            pod_namespaces=self.adopted_namespaces,
             proxy_health=self._proxy_health(self._failed_syncs),
             reaches_members=self._reaches_members(),
         )

@@ -34,8 +34,11 @@ HEALTHY: Final = "steersman.io/Healthy"  # pod condition, with a Health as its r
 HOST_GATEWAY: Final = "host-gateway"  # in `hosts`: the address of the pod's node
 TMPFS_OPTION: Final = r"(no)?(exec|suid|dev|atime)|r[ow]|(size|nr_inodes)=\d+[kKmMgG%]?|mode=[0-7]{1,5}|[ug]id=\d+"
 IMAGE_INSPECTED: Final = "ImageInspected"  # the reason of a terminated container with `inspect_image`
-# Serves 0.9.0: its agent would ignore `devices`, but refuses this entry of `shares`, and quotes it.
-_DEVICES_GUARD: Final = "devices need Steersman 0.10 on the node"
+# Serves 0.9.0: its agent would ignore these options, but refuses their entries in `shares`, and quotes them.
+_GUARDS: Final = {
+    "devices": "devices need Steersman 0.10 on the node",
+    "dns": "dns needs Steersman 0.10 on the node",
+}
 
 NamespaceKind = Literal["network", "ipc", "pid"]
 # The limits that protect a container from itself. Those that protect the node, such as memlock, cannot be changed.
@@ -98,6 +101,8 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
         devices: the node's devices that the containers get.
         ulimits: soft and hard limits. The runtime lowers them to its own hard limits.
         pids_limit: how many processes and threads each container may have; 0: no limit.
+        dns: the nameservers that a Compose pod's outside names are forwarded to, from its own network namespace.
+            Each is an address, or a service of its project.
         inspect_image: the image is pulled, but nothing runs. The container terminates at once, and its message is a
             JSON list of the image's VOLUME directories.
     """
@@ -119,6 +124,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
     pids_limit: Annotated[int, msgspec.Meta(ge=0, le=2**31)] = 0
     inspect_image: bool = False
     devices: tuple[NodeDevice, ...] = ()
+    dns: Annotated[tuple[_Word, ...], msgspec.Meta(max_length=3)] = ()
 
     def restarts(self, exit_code: int, reason: str, restart_count: int) -> bool:
         """Return whether to restart an exited container. A container that was lost with its host always restarts."""
@@ -157,11 +163,16 @@ def valid_options_of(pod: KubeObject) -> ContainerOptions:
         return NO_OPTIONS
 
 
+def newer_options(options: ContainerOptions) -> list[str]:
+    """Return the names of the options with which an agent of 0.9.0 starts no container."""
+    return [name for name in _GUARDS if getattr(options, name)]
+
+
 def encoded(options: ContainerOptions) -> str:
     """Return the value of the annotation."""
     document = msgspec.to_builtins(options)
-    if options.devices:
-        document["shares"] = [*options.shares, _DEVICES_GUARD]
+    if newer := newer_options(options):
+        document["shares"] = [*options.shares, *(_GUARDS[name] for name in newer)]
     return msgspec.json.encode(document).decode()
 
 
@@ -171,7 +182,7 @@ def decoded(text: str) -> ContainerOptions:
     try:
         document = msgspec.json.decode(text, type=dict[str, Any])
         if isinstance(document.get("shares"), list):
-            document["shares"] = [kind for kind in document["shares"] if kind != _DEVICES_GUARD]
+            document["shares"] = [kind for kind in document["shares"] if kind not in _GUARDS.values()]
         return msgspec.convert(document, ContainerOptions)
     except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"the annotation {CONTAINER_OPTIONS} is invalid: {error}") from None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from net.view import MeshView, PolicyView
@@ -13,6 +14,7 @@ from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman_common.network.ipfamilies import family_of
 from tests.integration.net.packets import tcp, udp
 
+NETNS = Path("/run/netns")
 REFUSED_S = 0.4  # a packet that is dropped is waited for so long; the same way was open a moment before
 
 
@@ -31,13 +33,16 @@ class PolicedPods:
             for name in ("default", "b")
         }
 
-    async def pod(self, name: str, host: Any, namespace: str = "default", **labels: str) -> Any:
+    async def pod(
+        self, name: str, host: Any, namespace: str = "default", annotations: Any = None, **labels: str
+    ) -> Any:
         """A pod, announced before it is attached, as it is to an agent."""
         attached = host.network.attach
 
         async def attach(uid: str, *args: Any) -> None:
             container = {"name": "c", "ports": [{"name": "http", "containerPort": 8080}]}
             metadata = {"name": name, "namespace": namespace, "uid": uid, "labels": labels or {"app": name}}
+            metadata["annotations"] = annotations or {}
             document = {"metadata": metadata, "spec": {"containers": [container]}}
             self.pods[f"{namespace}/{name}"] = host, Pod.from_dict(document)
             await self.update(host)
@@ -76,7 +81,10 @@ class PolicedPods:
         view = PolicyView(dict(self.policies), here, peers, self.namespaces)
         addresses = {place.uid: place.addresses for place, _ in map(self.pods.get, here) if place is not host}
         mesh = MeshView(dict(self.mesh), self.proxy_listens)
-        await host.network.sync(replace(self.world.view, policies=view, mesh=mesh, pod_addresses=addresses))
+        namespaces = {place.uid: str(NETNS / place.netns) for place, _ in map(self.pods.get, here) if place is not host}
+        await host.network.sync(
+            replace(self.world.view, policies=view, mesh=mesh, pod_addresses=addresses, pod_namespaces=namespaces)
+        )
 
     async def reaches(self, source: Any, address: str, port: int = 8080, how: Any = tcp) -> bool:
         with contextlib.suppress(OSError):
