@@ -16,7 +16,7 @@ import yaml
 
 from steersman.yamlfaults import BLANKS, CURLY_QUOTES, YamlTextError, explained
 
-_DEPTH_LIMIT: Final = 100  # levels of nesting, as many as the server accepts
+DEPTH_LIMIT: Final = 100  # levels of nesting, as many as the server accepts
 _ALIAS_LIMIT: Final = 3 << 20  # characters that aliases may add to a document: the size limit of a request
 _TAG: Final = "tag:yaml.org,2002:"
 _PLAIN: Final = ""  # the tag of unquoted scalars, whose type depends on their text
@@ -52,8 +52,8 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mis
     def descend_resolver(self, parent: Any, _index: Any) -> None:
         self._depth += 1
         self._nodes += 1
-        if self._depth > _DEPTH_LIMIT + 1:  # scalars are one level below the deepest collection
-            raise _error_at(parent, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
+        if self._depth > DEPTH_LIMIT + 1:  # scalars are one level below the deepest collection
+            raise _error_at(parent, f"nested too deeply: the limit is {DEPTH_LIMIT} levels")
         if self._nodes > self._node_limit:
             raise _error_at(parent, f"more than {self._node_limit} keys and values: split it into several objects")
 
@@ -226,8 +226,8 @@ class _Values:
         if id(node) in self._in_progress:
             raise _error_at(node, "recursive alias: this value contains itself")
         converted = self._converted.get(id(node))
-        if depth + (converted[2] if converted else 1) > _DEPTH_LIMIT:
-            raise _error_at(node, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
+        if depth + (converted[2] if converted else 1) > DEPTH_LIMIT:
+            raise _error_at(node, f"nested too deeply: the limit is {DEPTH_LIMIT} levels")
         if converted is None:
             self._in_progress.add(id(node))
             convert = self._sequence if isinstance(node, yaml.SequenceNode) else self._mapping

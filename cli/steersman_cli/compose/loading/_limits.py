@@ -1,4 +1,4 @@
-"""Refuses Compose files that expand to far more than was written: nested aliases, and huge port ranges.
+"""Refuses Compose files that expand to far more than was written: nested aliases, deep nesting, and huge port ranges.
 
 docker-compose expands every alias and every port range, which can take minutes and gigabytes. So the files are checked
 before it runs. Its result is checked too, because variables can also hold ranges. Some files are known only to
@@ -26,7 +26,14 @@ PORT_LIMIT: Final = 12_000  # ports of one service; a Service with more does not
 PROJECT_PORT_LIMIT: Final = 50_000
 MEMORY_LIMIT: Final = 1 << 30  # bytes for docker-compose
 
+_TOO_DEEP: Final = f"nested too deeply: the limit is {goyaml.DEPTH_LIMIT} levels"
 _RANGE: Final = re.compile(r"(?:^|:)(\d{1,5})-(\d{1,5})(?:/\w+)?$")  # the container's port range, which comes last
+
+
+class _Size(NamedTuple):
+    values: int
+    characters: int
+    levels: int
 
 
 class _Source(NamedTuple):
@@ -61,6 +68,23 @@ def check_files(files: Sequence[Path]) -> list[Path]:
     return list(seen.values())
 
 
+def check_text(text: str, name: str) -> None:
+    """Raise ValueError if the text of a Compose file is nested too deeply, or its aliases expand beyond the limits."""
+    try:
+        for root in _roots(text):
+            _expanded_size(root, {})
+    except ValueError as error:
+        raise ValueError(f"{name}: {error}") from None
+
+
+def check_nesting(project: str) -> None:
+    """Raise ValueError if the YAML of a merged project is nested too deeply."""
+    try:
+        list(_roots(project))
+    except ValueError:
+        raise ValueError(f"{_TOO_DEEP}. Look in the files of `include` and `extends`") from None
+
+
 def limit_memory(pid: int) -> None:
     """Limit the memory of a docker-compose process, where the operating system can."""
     if sys.platform == "linux":
@@ -76,12 +100,23 @@ def check_project(document: Mapping[str, Any]) -> None:
 
 
 def documents(file: Path) -> Iterator[Any]:
-    """The YAML documents of a file, up to the first that cannot be read."""
-    with suppress(OSError, ValueError, yaml.YAMLError):
+    """The YAML documents of a file, up to the first that cannot be read. Raises ValueError for deep nesting."""
+    text = ""
+    with suppress(OSError, ValueError):
         if file.is_file():
-            loader = goyaml.Loader(read_text(file))
-            while loader.check_node():
-                yield loader.get_node()
+            text = read_text(file)
+    return _roots(text)
+
+
+def _roots(text: str) -> Iterator[Any]:
+    try:
+        loader = goyaml.Loader(text)
+        while loader.check_node():
+            yield loader.get_node()
+    except (yaml.YAMLError, UnicodeError) as error:
+        # libyaml reads ahead in a line, and may reach its own limit first.
+        if isinstance(error, yaml.MarkedYAMLError) and error.problem_mark and "nesting depth" in str(error.problem):
+            raise ValueError(f"line {error.problem_mark.line + 1}: {_TOO_DEEP}") from None
 
 
 def _included(root: Any, directory: Path) -> Iterator[_Source]:
@@ -119,10 +154,10 @@ def _check_ports(counts: Mapping[str, int]) -> None:
         raise ValueError(f"the services publish {total} ports, but the limit is {PROJECT_PORT_LIMIT}")
 
 
-def _expanded_size(node: Any, sizes: dict[int, tuple[int, int] | None]) -> tuple[int, int]:
-    """Count the values and characters of a YAML node with its aliases expanded. Raises ValueError."""
+def _expanded_size(node: Any, sizes: dict[int, _Size | None]) -> _Size:
+    """Count the values, characters and levels of a YAML node with its aliases expanded. Raises ValueError."""
     if isinstance(node, yaml.ScalarNode):
-        return 1, len(node.value)
+        return _Size(1, len(node.value), 0)
     location = f"line {node.start_mark.line + 1}"
     if id(node) in sizes:
         if (known := sizes[id(node)]) is None:
@@ -130,17 +165,19 @@ def _expanded_size(node: Any, sizes: dict[int, tuple[int, int] | None]) -> tuple
         return known
     sizes[id(node)] = None
     children = node.value if isinstance(node, yaml.SequenceNode) else [part for pair in node.value for part in pair]
-    values, characters = 1, 0
-    for child in children:
-        more_values, more_characters = _expanded_size(child, sizes)
-        values, characters = values + more_values, characters + more_characters
+    parts = [_expanded_size(child, sizes) for child in children]
+    values = 1 + sum(part.values for part in parts)
+    characters = sum(part.characters for part in parts)
+    levels = 1 + max((part.levels for part in parts), default=0)
+    if levels > goyaml.DEPTH_LIMIT:
+        raise ValueError(f"{location}: {_TOO_DEEP}")
     if values > VALUE_LIMIT or characters > TEXT_LIMIT:
         raise ValueError(
             f"{location}: with its aliases expanded, this has more than {VALUE_LIMIT} values or {TEXT_LIMIT >> 20} "
             "MiB: use fewer nested aliases"
         )
-    sizes[id(node)] = values, characters
-    return values, characters
+    size = sizes[id(node)] = _Size(values, characters, levels)
+    return size
 
 
 def entries(node: Any) -> Iterator[tuple[Any, Any]]:

@@ -153,7 +153,11 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
         if any(key in text for key in _UNRESOLVED_KEYS):  # each run of docker-compose takes long
             unresolved = compose.config(["*"], _runner.UNRESOLVED).get("services") or {}
         document = compose.config(_enabled_profiles(profiles, named, unresolved), warn=True)
-        extensions = _runner.service_keys(text, (PORTS_KEY, CADDY_KEY))
+        written = _runner.parsed(text).get("services") or {} if PORTS_KEY in text or CADDY_KEY in text else {}
+        extensions = {
+            str(name): {key: each[key] for key in (PORTS_KEY, CADDY_KEY) if key in each}
+            for name, each in written.items()
+        }
     except _runner.ComposeError as error:
         _sources.check_syntax((*files, *included))  # our syntax errors are more helpful than docker-compose's
         raise ProjectError(_with_unknown_key(str(error), (*reversed(files), *included))) from None

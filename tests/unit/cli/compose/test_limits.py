@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import sys
 from pathlib import Path
 
@@ -89,3 +90,40 @@ def test_each_way_to_die_at_the_memory_limit_is_explained(tmp_path, monkeypatch,
     monkeypatch.setattr(_program, "find", lambda: program)
     with pytest.raises(project.ProjectError, match="MiB of memory"):
         load(tmp_path, "services: {}")
+
+
+def nested(levels: int) -> str:
+    return "[" * levels + "]" * levels
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"x-a: {nested(100)}\nservices: {{web: {{image: a}}}}",
+        f"x-a: {nested(50_000)}\nservices: {{web: {{image: a}}}}",
+        f"services: {{web: {{image: a, x-a: {nested(150)}}}}}",
+        "x-a:\n" + "".join(f"{' ' * level}a:\n" for level in range(1, 1500)),
+        "x-0: &a0 []\n" + "".join(f"x-{n}: &a{n} [*a{n - 1}]\n" for n in range(1, 1500)),
+    ],
+    ids=["just beyond", "beyond libyaml's limit", "in a service", "indented", "through aliases"],
+)
+@pytest.mark.parametrize("file", ["compose.yaml", "-"])
+def test_deep_nesting_is_refused_before_docker_compose_runs(tmp_path, monkeypatch, text: str, file: str) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "stdin", io.StringIO(text))
+    monkeypatch.setattr(_program, "find", lambda: pytest.fail("docker-compose has run"))
+    (tmp_path / "compose.yaml").write_text(text)
+    with pytest.raises(project.ProjectError, match=r"line \d+.*: nested too deeply: the limit is 100 levels"):
+        project.load([Path(file)], name="test")
+
+
+@pytest.mark.slow
+def test_nesting_up_to_the_limit_is_read(tmp_path: Path) -> None:
+    assert "web" in load(tmp_path, f"x-a: {nested(99)}\nservices: {{web: {{image: a}}}}").services
+
+
+@pytest.mark.slow
+def test_deep_nesting_is_refused_in_a_file_that_only_docker_compose_finds(tmp_path: Path) -> None:
+    (tmp_path / "deep.yaml").write_text(f"services: {{web: {{image: a, x-a: {nested(150)}}}}}")
+    with pytest.raises(project.ProjectError, match="nested too deeply"):
+        load(tmp_path, "include: ['${UNSET_FILE:-deep.yaml}']")

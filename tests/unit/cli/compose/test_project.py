@@ -162,3 +162,22 @@ def test_docker_composes_warnings_about_swarm_are_not_passed_on(folder, capsys):
     load()
     (warning,) = capsys.readouterr().err.splitlines()
     assert "UNSET_TAG" in warning
+
+
+UNSET = 'Warning: The "UNSET_TAG" variable is not set. Defaulting to a blank string.'
+
+
+def test_docker_composes_warnings_are_printed_once_as_ours(folder, capsys, monkeypatch):
+    monkeypatch.setenv("COMPOSE_PROGRESS", "json")
+    (folder / "compose.yaml").write_text("version: '3'\nservices: {a: {image: a$UNSET_TAG}, b: {image: b$UNSET_TAG}}")
+    load()
+    lines = sorted(capsys.readouterr().err.splitlines(), key=len)
+    assert lines[0] == UNSET
+    assert [line.startswith("Warning: ") and "`version` is obsolete" in line for line in lines[1:]] == [True]
+
+
+def test_docker_composes_warnings_are_not_part_of_its_error(folder, capsys):
+    (folder / "compose.yaml").write_text("services: {a: {image: '$UNSET_TAG', user: '$UNSET_TAG'}}")
+    with pytest.raises(ProjectError, match=r"\Aservice \"a\" has neither an image"):
+        load()
+    assert capsys.readouterr().err.splitlines() == [UNSET]
