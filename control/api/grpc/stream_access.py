@@ -6,12 +6,12 @@ from typing import Any, Final
 
 import grpc.aio
 
-from control.admission import CONNECT, Request, podsecurity
 from control.api.authorization import Access
 from control.api.context import ApiContext
+from control.api.grpc import userswitch
 from control.api.webhooks import connect
 from control.ca.identity import Caller
-from steersman.errors import ApiError, bad_request, not_found
+from steersman.errors import ApiError, bad_request
 from steersman.v1.streams_pb2 import StreamFrame
 
 FIRST_FRAMES: Final = {  # what the first frame of each method contains
@@ -63,32 +63,13 @@ async def admit(context: ApiContext, caller: Caller, start: StreamFrame) -> None
     """Run admission for a stream that connects to a pod or an agent. Raises ApiError."""
     kind = start.WhichOneof("frame")
     if start.exec.user:
-        await _admit_user_switch(context, caller, access_of(start, caller))
+        await userswitch.admit(context, caller, start.exec)
     if kind in ("exec", "attach", "dial", "page"):
         access = access_of(start, caller)
         options = connect.options_of(getattr(start, kind))
         await connect.admit(
             context, caller, access.resource, access.namespace, access.name, access.subresource, options
         )
-
-
-async def _admit_user_switch(context: ApiContext, caller: Caller, access: Access) -> None:
-    """Let only a caller who could create the pod with another user choose the user of a command. Raises ApiError.
-
-    No user is exempt from Pod Security here: the member with the node's session checks again, and does not know the user.
-    """
-    pods = context.registry.find(name="pods")
-    try:
-        context.require(caller, "create", pods, access.namespace)
-        await context.barrier.wait()
-        pod = context.find("Pod", access.namespace, access.name)
-        if pod is None:
-            raise not_found("pods", access.name)
-        request = Request(CONNECT, pods, pod)
-        if refusal := podsecurity.admit_user_switch(request, context.admission_view(context.namespace_of(pods, pod))):
-            raise refusal
-    except ApiError as error:
-        raise ApiError(error.reason, f"cannot run a command as another user: {error.message}") from None
 
 
 def _of_pod(verb: str, start: Any, subresource: str) -> Access:
