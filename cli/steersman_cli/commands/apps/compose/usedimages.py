@@ -1,0 +1,100 @@
+"""`compose images`: the images that the project's containers run."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import NamedTuple
+
+import click
+
+from steersman._client.reads import Reads
+from steersman.types import Node
+from steersman_cli.commands.apps.compose.history import listing_format_option
+from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.compose.releases._states import Container
+from steersman_cli.framework.output import DATA_FORMATS, print_data, print_line, print_rows
+from steersman_common.images.reference import parse, short_digest
+from steersman_common.notfound import ignoring
+
+
+class UsedImage(NamedTuple):
+    """A container's image. The digest is None until its node has the image, and the size is None if it is unknown."""
+
+    container: str
+    service: str
+    repository: str
+    tag: str | None
+    digest: str | None
+    size: int | None
+
+    def cells(self) -> list[str]:
+        return [
+            self.container,
+            self.repository,
+            self.tag or "<none>",
+            short_digest(self.digest) if self.digest else "-",
+            "-" if self.size is None else f"{self.size / 1e6:.1f} MB",
+        ]
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("-q", "--quiet", is_flag=True, help="Print only the digests, each once.")
+@listing_format_option
+@click.pass_obj
+def images(selection: Selection, services: tuple[str, ...], quiet: bool, output: str) -> None:
+    """List the images of the services' containers.
+
+    An image's ID is the digest that the container runs, even if its tag has moved. Sizes need the permission to list nodes.
+
+    \b
+    Examples:
+      steer compose images
+      steer compose images --quiet web
+    """
+
+    async def work(client: Reads) -> list[UsedImage]:
+        containers, existing, sizes = await asyncio.gather(
+            selection.containers(client), selection.services(client), _sizes(client)
+        )
+        selection.check_services(services, {*existing, *(container.service for container in containers)})
+        return [
+            _image_of(container, sizes) for container in containers if not services or container.service in services
+        ]
+
+    used = selection.read(work)
+    if output in DATA_FORMATS:
+        print_data(output, {"images": [image._asdict() for image in used]})
+    elif quiet:
+        for digest in dict.fromkeys(image.digest for image in used if image.digest):
+            print_line(digest.partition(":")[2])
+    else:
+        print_rows([["CONTAINER", "REPOSITORY", "TAG", "IMAGE ID", "SIZE"], *(image.cells() for image in used)])
+
+
+async def _sizes(client: Reads) -> dict[tuple[str, str], int]:
+    """Return the sizes that the nodes report, by node and digest."""
+    sizes: dict[tuple[str, str], int] = {}
+    with ignoring("Forbidden"):
+        for node in await client.list(Node):
+            for image in node.status.images:
+                sizes |= {(node.name, name.partition("@")[2]): image.size_bytes for name in image.names if "@" in name}
+    return sizes
+
+
+def _image_of(container: Container, sizes: Mapping[tuple[str, str], int]) -> UsedImage:
+    pod = container.pod
+    repository = pod.spec.containers[0].image
+    tag = None
+    try:
+        name = parse(repository)
+    except ValueError:
+        pass  # `ps` shows InvalidImageName
+    else:
+        repository = replace(name, tag="", digest="").familiar
+        tag = name.tag or None
+    digest = container.status.image_id.partition("@")[2]
+    size = sizes.get((pod.spec.node_name, digest))
+    return UsedImage(pod.name, container.service, repository, tag, digest or None, size)
