@@ -149,7 +149,7 @@ def test_a_project_that_runs_in_the_users_own_namespace_stays_there(colleague, s
 
 
 def test_a_missing_command_of_docker_names_its_substitute(compose):
-    assert "use `steer top pods" in compose("stats", 1)
+    assert "use `steer events -n" in compose("events", 1)
 
 
 def test_a_container_on_a_silent_node_is_unknown(cluster, namespace, start, compose):

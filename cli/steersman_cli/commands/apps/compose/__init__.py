@@ -18,6 +18,7 @@ COMMANDS: Final = {
     "cp": "execution",
     "down": "stopping",
     "exec": "execution",
+    "images": "usedimages",
     "logs": "logs",
     "ls": "inspection",
     "port": "inspection",
@@ -28,26 +29,26 @@ COMMANDS: Final = {
     "rollback": "rollback",
     "run": "execution",
     "start": "starting",
+    "stats": "stats",
     "stop": "stopping",
     "up": "starting",
+    "version": "version",
     "watch": "watch",
 }
-READING_MODULES: Final = ("history", "inspection")  # their commands get a `Selection`, and the others an `Invocation`
+# Their commands get a `Selection`, and the others an `Invocation`.
+READING_MODULES: Final = ("history", "inspection", "stats", "usedimages", "version")
 # A command of Docker Compose that we lack -> what to use. The project's namespace has the project's name.
 SUBSTITUTES: Final = {
     "attach": "`steer attach -n PROJECT deployment/SERVICE`",
     "create": "`steer compose up --detach`, which also starts the services",
     "events": "`steer events -n PROJECT`",
-    "images": "`steer compose releases -o yaml`, or `steer image list -n PROJECT`",
     "kill": "`steer compose stop --timeout 0`, or `steer compose exec SERVICE kill -s SIGNAL 1` for another signal",
     "pause": "`steer compose stop`",
     "push": "`steer compose build`, which stores the images in the cluster",
     "rm": "`steer compose down SERVICE`",
     "scale": "`steer compose up --detach --scale SERVICE=NUMBER`",
-    "stats": "`steer top pods -n PROJECT`",
     "top": "`steer compose exec SERVICE ps`",
     "unpause": "`steer compose start`",
-    "version": "`steer version`",
     "volumes": "`steer get pvc -n PROJECT`",
     "wait": "`steer compose up --exit-code-from SERVICE`",
 }
