@@ -14,6 +14,7 @@ ROWS = (
     workloads.PULL,
     api.HELM,
     api.REAPPLY,
+    api.KUBECTL_APPLY,
     api.CONTROLLER,
     api.REQUESTS,
     network.SERVICE_CONNECTIONS,

@@ -124,6 +124,16 @@ def _reapply(system: KubernetesApi, size: Size) -> tuple[float, ...]:
     return (duration_s,)
 
 
+def _kubectl_apply(system: KubernetesApi, size: Size) -> tuple[float, ...]:
+    """Repeat a plain `kubectl apply` of unchanged objects. The first repetition fills kubectl's cache."""
+    run(*system.kubectl, "create", "namespace", "repeated")
+    manifest = system.host.write("repeated.yaml", "\n---\n".join(map(json.dumps, application(size.chart_objects))))
+    apply = partial(run, *system.kubectl, "apply", "--namespace=repeated", f"--filename={manifest}")
+    apply()
+    apply()
+    return (median(timed(apply) for _ in range(size.rounds)),)
+
+
 async def _start_controller_s(system: KubernetesApi) -> float:
     """List and then watch every kind at once, as informers do. Like client-go, it uses HTTP/2 if the server does."""
     async with (
@@ -155,6 +165,12 @@ REQUESTS = Row(
 )
 HELM = Row("helm", _helm, (Measure("helm install of {chart_objects} objects", "s"),), "kubernetes-api", "helm")
 REAPPLY = Row("reapply", _reapply, (Measure("apply {applied_objects} unchanged objects", "s", 2),), "kubernetes-api")
+KUBECTL_APPLY = Row(
+    "kubectl-apply",
+    _kubectl_apply,
+    (Measure("kubectl apply of {chart_objects} unchanged objects", "s", 4),),
+    "kubernetes-api",
+)
 CONTROLLER = Row(
     "controller", _controller, (Measure(f"list and watch {len(WATCHED_PATHS)} kinds", "s"),), "kubernetes-api"
 )

@@ -18,7 +18,7 @@ from typing import Any, Final
 import msgspec
 
 from control.api.openapi_definitions import Definitions
-from control.api.rest import gnostic
+from control.api.rest import gnostic, openapi_lean
 from control.api.rest.negotiation import ANYTHING, JSON_TYPE, media_ranges, not_acceptable
 from control.api.rest.openapi_paths import path_of, paths_of
 from control.registry import Registry, Resource
@@ -56,12 +56,15 @@ class OpenApiDocuments:
 
     Attributes:
         kinds: the kinds that each version 3 document was built from.
+        lean: the version 3 documents in the form of `openapi_lean`, which `lean_index` lists.
     """
 
     generation: int
     kinds: dict[str, list[Resource]] = field(default_factory=dict)
     v3: dict[str, tuple[bytes, str]] = field(default_factory=dict)
     index: bytes = b""
+    lean: dict[str, tuple[bytes, str]] = field(default_factory=dict)
+    lean_index: bytes = b""
     v2: tuple[bytes, str] = (b"", "")
     v2_protobuf: tuple[bytes, str] = (b"", "")
 
@@ -107,15 +110,16 @@ def build(
     for path, members in sorted(groups.items()):
         if before is not None and before.kinds.get(path) == members:
             built.v3[path] = before.v3[path]
+            built.lean[path] = before.lean[path]
             continue
-        body = msgspec.json.encode(_document_v3(members, version))
-        built.v3[path] = body, _digest(body)
-    index = {path: {"serverRelativeURL": f"/openapi/v3/{path}?hash={digest}"} for path, (_, digest) in built.v3.items()}
-    built.index = msgspec.json.encode({"paths": index})
+        document = _document_v3(members, version)
+        built.v3[path] = _encoded(document)
+        built.lean[path] = _encoded(openapi_lean.reduced(document))
+    built.index = _index(built.v3)
+    built.lean_index = _index(built.lean)
     if v2:
         document = _document_v2(kinds, version)
-        body = msgspec.json.encode(document)
-        built.v2 = body, _digest(body)
+        built.v2 = _encoded(document)
         packed = gnostic.encode(document)
         built.v2_protobuf = packed, _digest(packed)
     return built
@@ -124,6 +128,18 @@ def build(
 def with_remote(index: bytes, remote: Mapping[str, Any]) -> bytes:
     """Add the entries of aggregated API servers to the OpenAPI v3 index. Those servers serve their own documents."""
     return msgspec.json.encode({"paths": {**remote, **msgspec.json.decode(index)["paths"]}}) if remote else index
+
+
+def _index(documents: Mapping[str, tuple[bytes, str]]) -> bytes:
+    paths = {}
+    for path, (_, digest) in documents.items():
+        paths[path] = {"serverRelativeURL": f"/openapi/v3/{path}?hash={digest}"}
+    return msgspec.json.encode({"paths": paths})
+
+
+def _encoded(document: Document) -> tuple[bytes, str]:
+    body = msgspec.json.encode(document)
+    return body, _digest(body)
 
 
 def _digest(body: bytes) -> str:

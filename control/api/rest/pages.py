@@ -12,7 +12,7 @@ from prometheus_client import CollectorRegistry
 
 from control.api.handlers import Handlers
 from control.api.requestinfo import unknown_path
-from control.api.rest import health, openapi, query, responses, ui
+from control.api.rest import health, openapi, openapi_lean, query, responses, ui
 from control.api.rest.discovery import Discovery, aggregated_version
 from control.api.rest.health import Checks
 from control.api.rest.negotiation import JSON_TYPE, PLAIN, representation_of
@@ -115,6 +115,13 @@ class Pages:
                 return response
         raise unknown_path()
 
+    def _openapi_index(self, request: Request, built: openapi.OpenApiDocuments) -> Response:
+        index = built.lean_index if openapi_lean.is_enough_for(request.headers) else built.index
+        response = responses.cached(request, openapi.with_remote(index, self._aggregation.documents), JSON_TYPE)
+        response.headers["Vary"] += f", User-Agent, {openapi_lean.COMMAND_HEADER}"
+        response.headers["Cache-Control"] = "no-store"  # for proxies that ignore Vary
+        return response
+
     async def _openapi_document(self, request: Request, path: str, parameters: Query) -> Response:
         accept = request.headers.get("Accept", "")
         built = await self._openapi.built(v2=path == "/openapi/v2")
@@ -123,12 +130,14 @@ class Pages:
             body, digest = built.v2 if media == JSON_TYPE else built.v2_protobuf
             return responses.cached(request, body, media, digest)
         if path in ("/openapi/v3", "/openapi/v3/"):
-            return responses.cached(request, openapi.with_remote(built.index, self._aggregation.documents), JSON_TYPE)
-        document = built.v3.get(path.removeprefix("/openapi/v3/").rstrip("/"))
-        if document is None:
+            return self._openapi_index(request, built)
+        group = path.removeprefix("/openapi/v3/").rstrip("/")
+        if group not in built.v3:
             raise unknown_path()
-        body, digest = document
         requested_digest = parameters.get("hash")
+        body, digest = built.lean[group]
+        if requested_digest != digest:
+            body, digest = built.v3[group]
         if requested_digest and requested_digest != digest:
             return Response(b"", CIMultiDict({"Location": f"{path}?hash={digest}"}), 301)
         openapi.media_v3(accept)

@@ -75,6 +75,29 @@ async def test_openapi_documents_are_whole_and_can_be_kept(rest: Any) -> None:
     assert (await rest.get("/openapi/v2", Accept="application/pdf")).status == 406
 
 
+@pytest.mark.parametrize(
+    ("agent", "command", "is_lean"),
+    [
+        ("kubectl/v1.37.2 (linux/amd64) kubernetes/abc", "kubectl apply", True),
+        ("kubectl.exe/v1.37.0 (windows/amd64) kubernetes/abc", "kubectl diff", True),
+        ("kubectl/v1.37.2 (linux/amd64) kubernetes/abc", "kubectl explain", False),
+        ("kubectl/v1.37.2 (linux/amd64) kubernetes/abc", "kubectl apply edit-last-applied", False),
+        ("kubectl/v1.370.0 (linux/amd64) kubernetes/abc", "kubectl apply", False),
+        ("kubectl/v1.20.2 (linux/amd64) kubernetes/abc", "kubectl apply", False),
+        ("helm/v1.37.0 (linux/amd64)", "", False),
+    ],
+)
+async def test_only_known_kubectl_commands_get_the_lean_document(rest, agent, command, is_lean):
+    headers = {"User_Agent": agent, "Kubectl_Command": command}
+    index = await rest.get("/openapi/v3", **headers)
+    assert index.headers["Cache-Control"] == "no-store"
+    url = index.json["paths"]["apis/apps/v1"]["serverRelativeURL"]
+    document = (await rest.get(url, **headers)).json
+    assert ("description" not in document["components"]["schemas"]["io.k8s.api.apps.v1.Deployment"]) == is_lean
+    assert (await rest.get(url)).json == document  # so a cache may keep it for every client
+    assert b'"description"' in (await rest.get("/openapi/v3/apis/apps/v1", **headers)).body
+
+
 def references(value: Any) -> set[str]:
     if isinstance(value, dict):
         own = {value["$ref"]} if isinstance(value.get("$ref"), str) else set()
