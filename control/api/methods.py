@@ -102,6 +102,7 @@ ROWS: Final[Mapping[str, Mapping[str, Row]]] = {
         "Delete": _objects("delete"),
         "DeleteCollection": _objects("deletecollection"),
         "Batch": _objects("get"),  # each write is logged with its own verb
+        "Sequence": Row(Check.OBJECTS, takes_seat=False),  # each write passes the chain as a call of its own
         "Kinds": Row(Check.NONE, Action("get")),
         "Schema": Row(Check.NONE, Action("get")),
         "Moment": Row(Check.NONE, Action("get")),

@@ -52,7 +52,7 @@ class Servers:
         chain = GrpcChain(parts.chain, CallerResolver(authenticator.of_token), parts.context.registry)
         review_access = partial(kubeletaccess.review, authenticator, parts.context.authorizer)
         self._forwarded = ForwardingServicer(parts.handlers, parts.clock, parts.link.writes)
-        for_users = _user_services(parts)
+        for_users = _user_services(parts, chain)
         for_peers = (
             self._forwarded.service,
             servicers.NodeGateway(parts.sessions, review_access=review_access).service,
@@ -93,7 +93,7 @@ class Servers:
         await self.bridged.set_serving(serves)
 
 
-def _user_services(parts: Parts) -> tuple[Service, ...]:
+def _user_services(parts: Parts, chain: GrpcChain) -> tuple[Service, ...]:
     """Build the gRPC services that both the main port and the REST port serve."""
     config = parts.config
     authority = AuthorityHandlers(parts.context, parts.authority)
@@ -115,7 +115,7 @@ def _user_services(parts: Parts) -> tuple[Service, ...]:
         parts.link,
     )
     return (
-        ObjectsServicer(parts.handlers, parts.link).service,
+        ObjectsServicer(parts.handlers, parts.link, chain).service,
         cluster.service,
         EncryptionServicer(parts.encryption, parts.link).service,
         *([_scheduling_service(parts)] if config.apiserver.has_controllers else []),

@@ -39,6 +39,7 @@ class CommandTransport(GrpcTransport):
     """A gRPC transport that sets a command's first write as the cause of its later writes."""
 
     warn: Callable[[Iterable[str]], None] = staticmethod(print_warnings)
+    _unanswered_at: float | None = None  # when a sequence was sent that may have opened the change, and got no reply
 
     @cached_property
     def change(self) -> OpenChange:
@@ -71,7 +72,12 @@ class CommandTransport(GrpcTransport):
 
         answer = await self._write(request, writes, send)
         read = partial(super().unary, service, "Get", timeout=timeout)
-        self.warn(await git_warnings(request, answer, read))
+        if isinstance(request, pb.SequenceRequest):  # each warning is printed with its object
+            for write, result in zip(request.writes, answer.results, strict=False):
+                if warnings := await git_warnings(_single(write), result.response, read):
+                    result.response.warnings[:0] = warnings
+        else:
+            self.warn(await git_warnings(request, answer, read))
         return answer
 
     @cached_property
@@ -92,33 +98,43 @@ class CommandTransport(GrpcTransport):
         """Send a write that may be the first to change something, also if its reply is lost."""
         lost_before = self._lost_replies
         clock = asyncio.get_running_loop()
-        began = clock.time()
+        began = self._unanswered_at or clock.time()
 
-        async def revision_of(answer: Any) -> int:
+        async def revision_of(write: Message, answer: Any) -> int:
             was_repeated = isinstance(answer, pb.WriteResponse) and answer.repeated  # by the member that forwarded it
-            if self._lost_replies == lost_before and not was_repeated:
+            if self._lost_replies == lost_before and not was_repeated and self._unanswered_at is None:
                 return first_written_revision(answer)
             from steersman_cli.framework.lostwrites import lost_revision  # noqa: PLC0415 - it is rarely needed
 
             call = partial(GrpcTransport.unary, self, "Objects")
-            found = await lost_revision(call, request, answer, lambda: clock.time() - began)
+            found = await lost_revision(call, write, answer, lambda: clock.time() - began)
             return found or first_written_revision(answer)
 
         try:
             answer = await send()
         except ApiError as error:
             if error.reason == "NotFound":  # the reply to a repeated deletion
-                self.change.revision = await revision_of(None)
+                self.change.revision = await revision_of(request, None)
+            elif isinstance(request, pb.SequenceRequest) and error.reason in ("ServiceUnavailable", "Timeout"):
+                self._unanswered_at = began
             raise
-        self.change.revision = await revision_of(answer)
+        if isinstance(request, pb.SequenceRequest):  # it has ended with the first write that stored something
+            last = len(answer.results) - 1
+            self.change.revision = await revision_of(_single(request.writes[last]), answer.results[last].response)
+        else:
+            self.change.revision = await revision_of(request, answer)
         return answer
+
+
+def _single(write: pb.BatchRequest.Write) -> Any:
+    return getattr(write, write.WhichOneof("write") or "create")
 
 
 def _options(request: Any) -> Iterator[pb.WriteOptions]:
     """The options of the writes in a request."""
-    if isinstance(request, pb.BatchRequest):
+    if isinstance(request, pb.BatchRequest | pb.SequenceRequest):
         for write in request.writes:
-            yield from _options(getattr(write, write.WhichOneof("write") or "create"))
+            yield from _options(_single(write))
     elif isinstance(request, pb.DeleteCollectionRequest):
         yield request.delete.options
     elif isinstance(getattr(request, "options", None), pb.WriteOptions):

@@ -75,6 +75,12 @@ class GrpcChain:
 
         return serve
 
+    async def call(self, service: Service, name: str, request: Any, context: Any) -> Any:
+        """Serve a part of another call as a unary call of its own, with that call's context. Raises ApiError."""
+        method = method_of(service.descriptor.methods_by_name[name])
+        handler: Handler = getattr(service.servicer, name)
+        return await self._chain.serve(_CallExchange(method, handler, self._callers, self._registry, request, context))
+
 
 class _CallExchange(Exchange[Any]):
     """One call with a single response."""

@@ -16,7 +16,8 @@ from control.api.cluster.pod_ranges import PodRangeHandlers
 from control.api.cluster.service import ClusterHandlers
 from control.api.cluster.snapshots import SnapshotHandlers
 from control.api.cluster.users import UserHandlers
-from control.api.grpc import ignored_fields
+from control.api.grpc import ignored_fields, sequences
+from control.api.grpc.exchange import GrpcChain
 from control.api.grpc.forwarding import LeaderClient
 from control.api.handlers import Handlers
 from control.ca.identity import Caller
@@ -54,9 +55,10 @@ class _Servicer:
 class ObjectsServicer(_Servicer):
     """Serves reads locally, and forwards writes to the leader."""
 
-    def __init__(self, handlers: Handlers, link: LeaderClient) -> None:
+    def __init__(self, handlers: Handlers, link: LeaderClient, chain: GrpcChain) -> None:
         super().__init__(objects_pb2, "Objects", link)
         self._handlers = handlers
+        self._chain = chain
         self._serve(
             self._here,
             Get=handlers.get,
@@ -94,6 +96,10 @@ class ObjectsServicer(_Servicer):
 
     def Watch(self, request: Any, _context: Any, caller: Caller) -> AsyncGenerator[Any, None]:  # noqa: N802
         return self._handlers.watch(request, caller)
+
+    async def Sequence(self, request: Any, context: Any, _caller: Caller) -> Any:  # noqa: N802
+        call = partial(self._chain.call, self.service, context=context)
+        return await sequences.run(request, call, self._handlers.context.clock)
 
     async def Undo(self, request: Any, context: Any, caller: Caller) -> Any:  # noqa: N802
         """Plan the undo on this member, and send its writes to the leader."""

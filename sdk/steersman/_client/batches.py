@@ -9,13 +9,12 @@ from collections.abc import (
 from typing import Any, Literal
 
 from steersman._client.base import ClientBase, Kind, type_of
-from steersman._client.results import WriteResult, write_result
+from steersman._client.results import WriteResult, batch_result
 from steersman._objects import (
     Typed,
     encode_json,
 )
 from steersman.document import Document
-from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
@@ -61,12 +60,7 @@ class Batches(ClientBase):
         for write in writes:
             request.writes.add(**{_BATCH_FIELD[type(write)]: write})
         response = await self._objects("Batch", request, timeout, idempotent=False)
-        return [
-            WriteResult("", None, (), ApiError.from_proto(result.error))
-            if result.HasField("error")
-            else write_result(result.response)
-            for result in response.results
-        ]
+        return [batch_result(result) for result in response.results]
 
     def create_request(
         self, obj: Typed | Document, namespace: str = "", *, subresource: str = "", name: str = "", cause: int = 0

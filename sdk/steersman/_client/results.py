@@ -66,3 +66,9 @@ class WriteResult:
 
 def write_result(response: pb.WriteResponse) -> WriteResult:
     return WriteResult(pb.WriteResponse.Outcome.Name(response.outcome), response.object, tuple(response.warnings))
+
+
+def batch_result(result: pb.BatchResponse.Result) -> WriteResult:
+    if result.HasField("error"):
+        return WriteResult("", None, (), ApiError.from_proto(result.error))
+    return write_result(result.response)

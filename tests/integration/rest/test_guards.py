@@ -21,6 +21,7 @@ from control.api.rest import bodies
 from control.api.rest.router import Router
 from steersman.v1 import node_pb2, objects_pb2_grpc
 from steersman.v1 import objects_pb2 as pb
+from steersman.v1.objects_pb2_grpc import ObjectsStub
 from steersman.v1.streams_pb2 import StreamFrame
 from tests.support.objects import pod
 from tests.support.patience import PATIENCE_S, until
@@ -59,6 +60,7 @@ WITHOUT_SEAT = {
     "/v2/web/blobs/uploads/a": "lasts as long as its client sends",
     "/steersman.v1.Streams/": "streams",
     "/steersman.v1.Simulation/": "simulations have their own slots",
+    "/steersman.v1.Objects/Sequence": "each write takes a seat",
     "/steersman.v1.Scheduling/Offers": "a long poll",
     "/grpc.reflection.v1alpha.ServerReflection/": "a stream",
     "/grpc.health.v1.Health/": "a busy member is healthy",
@@ -100,6 +102,7 @@ WITHOUT_ROLE = {
     "/steersman.v1.Objects/Problems": "shows only what the caller may read",
     "/steersman.v1.Objects/Changes": "shows only what the caller may read",
     "/steersman.v1.Objects/Batch": "each write is authorized",
+    "/steersman.v1.Objects/Sequence": "each write is authorized",
     "/steersman.v1.Scheduling/Bind": "each placement is authorized",
     "/steersman.v1.Simulation/Simulate": "each call inside is authorized",
     "/grpc.reflection.v1alpha.ServerReflection/": "discovery",
@@ -242,6 +245,26 @@ async def test_every_grpc_method_passes_the_guards(cluster, folder, port):
                 if (code is not grpc.StatusCode.UNAUTHENTICATED) != is_in(WITHOUT_CREDENTIALS, method.path):
                     wrong.append(f"{method.path}: {code.name} without credentials")
     assert wrong == []
+
+
+async def test_each_write_of_a_sequence_passes_the_guards(cluster, folder):
+    member, log = cluster.members[0], AuditLog(folder)
+    request = pb.SequenceRequest(writes=[{"apply": REQUESTS["Apply"]}, {"delete": REQUESTS["Delete"]}])
+    seats, agent = seats_given(member), uuid.uuid4().hex
+    results = []
+    async with channel(cluster, member.config.grpc_listen, "alice", agent) as alice:
+        while request.writes:
+            response = await ObjectsStub(alice).Sequence(request)
+            results += response.results
+            del request.writes[: len(response.results)]
+    assert [result.error.reason for result in results] == ["Forbidden", "Forbidden"]
+    assert seats_given(member) - seats == 2
+    event = await log.event('"requestURI":"/steersman.v1.Objects/Delete"')
+    assert (event["user"]["username"], event["objectRef"]["name"], event["responseStatus"]["code"]) == (
+        "alice",
+        "a",
+        403,
+    )
 
 
 async def test_an_administrator_cannot_impersonate_a_node_towards_its_gateway(cluster):

@@ -242,8 +242,14 @@ def repeat_first_write(monkeypatch: pytest.MonkeyPatch, method: str) -> list[obj
 
         async def call(request: object, **options: object) -> object:
             lost.append(await getattr(real, method)(request, **options))
-            if method == "Delete":
-                return pb.WriteResponse(outcome=pb.WriteResponse.DELETED, repeated=True)
+            if method == "Sequence":
+                *earlier, _ = lost[0].results
+                write = request.writes[len(earlier)]
+                again = pb.WriteResponse(outcome=pb.WriteResponse.DELETED)
+                if write.HasField("apply"):
+                    again = await real.Apply(write.apply, **options)
+                again.repeated = True
+                return pb.SequenceResponse(results=[*earlier, pb.BatchResponse.Result(response=again)])
             answer = await getattr(real, method)(request, **options)
             answer.repeated = True
             return answer
@@ -259,9 +265,9 @@ def repeat_first_write(monkeypatch: pytest.MonkeyPatch, method: str) -> list[obj
 @pytest.mark.parametrize(
     ("method", "command"),
     [
-        ("Apply", "apply -f two.json"),
+        ("Sequence", "apply -f two.json"),
         ("Patch", "scale deployment web api --replicas 1"),
-        ("Delete", "delete deployment web api --ignore-not-found"),
+        ("Sequence", "delete deployment web api --ignore-not-found"),
     ],
 )
 def test_a_command_is_one_change_if_its_first_write_is_repeated(

@@ -212,7 +212,7 @@ class StoreMember(Member):
         self.methods = {
             f"/{service.descriptor.full_name}/{name}": chain.guard(service, name)
             for service in (
-                ObjectsServicer(handlers, link).service,
+                ObjectsServicer(handlers, link, chain).service,
                 ForwardingServicer(handlers, self.clock, link.writes).service,
             )
             for name in service.descriptor.methods_by_name

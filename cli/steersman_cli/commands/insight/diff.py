@@ -23,6 +23,7 @@ from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.manifests import Manifest, files_option, read_manifests, recursive_option, targets_of
 from steersman_cli.framework.options import ignored_option
 from steersman_cli.framework.output import DATA_FORMATS, formats_option, headers_option, print_data, print_rows
+from steersman_cli.framework.roundtrips import read_all
 from steersman_cli.framework.session import (
     FIELD_MANAGER,
     Session,
@@ -122,8 +123,9 @@ async def _pairs_for_manifests(
     session: Session, client: AsyncClient, manifests: list[Manifest], options: dict[str, Any]
 ) -> list[Pair]:
     """Pair each live object with the result of applying its manifest in a dry run."""
-    pairs: list[Pair] = []
-    for manifest, (target, namespace) in zip(manifests, await targets_of(session, client, manifests), strict=True):
+
+    async def pair_of(targeted: tuple[Manifest, tuple[Target, str]]) -> Pair:
+        manifest, (target, namespace) = targeted
         (planned,) = await client.apply(
             [manifest.document],
             namespace=session.namespace,
@@ -136,8 +138,9 @@ async def _pairs_for_manifests(
         live = None
         if planned.outcome != "CREATED":
             live = await client.get(target.key, manifest.name, namespace, timeout=session.timeout)
-        pairs.append((live, planned.document))
-    return pairs
+        return live, planned.document
+
+    return await read_all(pair_of, zip(manifests, await targets_of(session, client, manifests), strict=True))
 
 
 async def _pairs_over_time(

@@ -33,6 +33,7 @@ from steersman_cli.framework.options import ignored_option, option_group
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.process import program
 from steersman_cli.framework.rawoption import raw_option
+from steersman_cli.framework.roundtrips import OrderedWrites, send_alone
 from steersman_cli.framework.session import FIELD_MANAGER, Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.changes import LAST_APPLIED
@@ -142,23 +143,27 @@ def apply(
         if await Recreation(session, client, flags, deletion, "configured").run([manifest]):
             raise click.ClickException(f"{manifest.document['kind']} {manifest.name} was not recreated")
 
-    async def handle_object(client: AsyncClient, manifest: Manifest) -> None:
+    def request_for(client: AsyncClient, manifest: Manifest) -> pb.ApplyRequest:
+        request = pb.ApplyRequest(
+            object=pb.Object(json=encode(manifest.document)),
+            namespace=session.namespace,
+            options=write_flags.options(client),
+            server_side=server_side,
+            force=force_conflicts,
+        )
+        request.options.dry_run = write_flags.dry_run != "none"  # only the server can tell what would change
+        return request
+
+    async def handle_object(client: AsyncClient, manifest: Manifest, writes: OrderedWrites) -> None:
         check_namespace(session, manifest.document)
         if options["subresource"]:
             await apply_subresource(client, manifest)
             return
-        if not options["overwrite"] and not server_side:
+        if options["overwrite"] or server_side:
+            result = await writes.next_result()
+        else:
             await _check_nothing_is_overwritten(session, client, manifest)
-        (result,) = await client.apply(
-            [manifest.document],
-            namespace=session.namespace,
-            dry_run=write_flags.dry_run != "none",  # only the server can tell what would change
-            validation=write_flags.validation,
-            server_side=server_side,
-            force=force_conflicts,
-            field_manager=write_flags.field_manager,
-            timeout=session.timeout,
-        )
+            result = await send_alone(client, request_for(client, manifest), session.timeout)
         print_warnings(result.warnings)
         if options["force"] and result.error is not None and result.error.reason == "Invalid":
             await recreate(client, manifest, result.error)
@@ -184,8 +189,12 @@ def apply(
         results: list[Document] = []
         if len(manifests) > 1 and _prints_list(write_flags.output):
             write_flags = with_fields(write_flags, collected=results)
+        requests = (request_for(client, each) for each in manifests if _is_in_namespace(session, each))
+        # With --force, an object is recreated before the next one is applied.
+        writes = OrderedWrites(client, requests, session.timeout, stop_on_error=options["force"])
         code = await run_all(
-            (f'error when applying "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
+            (f'error when applying "{manifest.source}"', handle_object(client, manifest, writes))
+            for manifest in manifests
         )
         if results and write_flags.output:
             items = results if write_flags.managed else [without_managers(document) for document in results]
@@ -194,6 +203,14 @@ def apply(
 
     with _advice_on_interrupt(is_forced=options["force"]):
         return session.run(work)
+
+
+def _is_in_namespace(session: Session, manifest: Manifest) -> bool:
+    try:
+        check_namespace(session, manifest.document)
+    except click.ClickException:
+        return False
+    return True
 
 
 def _prints_list(output: str | None) -> bool:

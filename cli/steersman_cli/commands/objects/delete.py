@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import click
 
-from steersman.client import AsyncClient
-from steersman.errors import ApiError
+from steersman.client import AsyncClient, WriteResult
+from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.selection import Selection, select_objects, selection_options
 from steersman_cli.formats.documents import output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context
@@ -18,6 +19,7 @@ from steersman_cli.framework.manifests import select_manifests
 from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.rawoption import raw_option
+from steersman_cli.framework.roundtrips import OrderedWrites, read_all
 from steersman_cli.framework.session import Session, Target, label_of, qualified
 from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
 
@@ -58,6 +60,13 @@ def effective_grace(grace: int | None, *, force: bool) -> int | None:
     return 1 if grace == 0 else grace
 
 
+class _Terminating(NamedTuple):
+    target: Target
+    name: str
+    namespace: str
+    uid: str
+
+
 @dataclass(frozen=True, slots=True)
 class Deletion:
     """How objects are deleted, and how that is reported."""
@@ -78,43 +87,52 @@ class Deletion:
         """Delete the selected objects, report failures last, and return the exit code. `sources` names the file of each
         object.
         """
+        requests = (
+            self._request(client, target, name, namespace) for target, namespace in selected for name in target.names
+        )
+        writes = OrderedWrites(client, requests, session.timeout)
         failures = []
-        waiting = []
+        terminating = []
         for i, (target, namespace) in enumerate(selected):
             for name in target.names:
-                try:
-                    uid = await self._delete(session, client, target, name, namespace)
-                except ApiError as error:
-                    if error.reason != "NotFound" or not self.missing_is_fine:
-                        failures.append(
-                            with_context(f'error when deleting "{sources[i]}"', error) if sources else error
-                        )
-                    continue
-                if uid:
-                    waiting.append((target, name, namespace, uid))
+                result = await writes.next_result()
+                if (error := result.error) is None:
+                    self._report(target, name, result)
+                elif error.reason != "NotFound" or not self.missing_is_fine:
+                    failures.append(with_context(f'error when deleting "{sources[i]}"', error) if sources else error)
+                if result.outcome == "DELETING" and result.object is not None:
+                    terminating.append(_Terminating(target, name, namespace, result.object.uid))
         print_errors(*failures)
-        if self.wait:
-            awaited = ""
-            try:
-                async with asyncio.timeout(self.timeout or None):
-                    for target, name, namespace, uid in waiting:
-                        awaited = f"{target.info.plural}/{name}"
-                        await client.wait_for_deletion(target.key, name, namespace, uid=uid, timeout=None)
-            except TimeoutError:
-                raise click.ClickException(f"timed out waiting for the condition on {awaited}") from None
+        if self.wait and not self.dry_run:
+            await self._wait(client, terminating)
         return 1 if failures else 0
 
-    async def _delete(self, session: Session, client: AsyncClient, target: Target, name: str, namespace: str) -> str:
-        """Request the deletion and report it; return the object's uid if it is still terminating."""
-        result = await client.delete(
+    def _request(self, client: AsyncClient, target: Target, name: str, namespace: str) -> pb.DeleteRequest:
+        return client.delete_request(
             target.key,
             name,
             namespace,
             grace=self.grace,
             propagation=self.cascade.capitalize(),  # type: ignore[arg-type]  # validated by `_cascade`
             dry_run=self.dry_run,
-            timeout=session.timeout,
         )
+
+    async def _wait(self, client: AsyncClient, terminating: Sequence[_Terminating]) -> None:
+        gone: set[str] = set()
+
+        async def wait(each: _Terminating) -> None:
+            await client.wait_for_deletion(each.target.key, each.name, each.namespace, uid=each.uid, timeout=None)
+            gone.add(each.uid)
+
+        try:
+            async with asyncio.timeout(self.timeout or None):
+                await read_all(wait, terminating)
+        except TimeoutError:
+            first = next((each for each in terminating if each.uid not in gone), terminating[-1])
+            awaited = f"{first.target.info.plural}/{first.name}"
+            raise click.ClickException(f"timed out waiting for the condition on {awaited}") from None
+
+    def _report(self, target: Target, name: str, result: WriteResult) -> None:
         print_warnings(result.warnings)
         if self.output:
             document = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
@@ -122,8 +140,6 @@ class Deletion:
         elif not self.quiet:
             outcome = ("force deleted" if self.force else "deleted") + (" (server dry run)" if self.dry_run else "")
             print_line(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {outcome}')
-        terminating = result.outcome == "DELETING" and result.object is not None and not self.dry_run
-        return result.object.uid if terminating and result.object is not None else ""
 
 
 @click.command()

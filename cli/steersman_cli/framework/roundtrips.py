@@ -1,0 +1,106 @@
+"""Handles many objects without a round trip for each: writes go to the member as a sequence, and reads overlap."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Final, TypeVar
+
+from steersman._client.results import WriteResult, batch_result, write_result
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.framework.onechange import CommandTransport
+
+T = TypeVar("T")
+R = TypeVar("R")
+Write = pb.ApplyRequest | pb.DeleteRequest  # those that are safe to repeat
+
+# The writes that a member leaves for the next call are sent again, so a call has about as many as it can carry out.
+SEQUENCE_WRITES: Final = 250
+SEQUENCE_BYTES: Final = 256 << 10
+CONCURRENT_READS: Final = 48  # fewer than the 50 requests of one flow that a member queues
+
+
+class OrderedWrites:
+    """Carries out writes in order, with the results that single calls would have.
+
+    Nothing is sent until a result is needed. After an error, `stop_on_error` leaves the next write until then too.
+    """
+
+    def __init__(
+        self, client: AsyncClient, writes: Iterable[Write], timeout: float, *, stop_on_error: bool = False
+    ) -> None:
+        self._client = client
+        self._unsent = iter(writes)
+        self._timeout = timeout
+        self._stop_on_error = stop_on_error
+        self._pending: deque[Write] = deque()
+        self._results: deque[WriteResult] = deque()
+        self._sends_sequences = isinstance(client.transport, CommandTransport)  # a simulation takes single calls
+
+    async def next_result(self) -> WriteResult:
+        """Return the result of the next write, which may be a failure."""
+        if not self._results:
+            self._take_writes()
+            if self._sends_sequences and len(self._pending) > 1:
+                await self._send_sequence()
+        if self._results:
+            return self._results.popleft()
+        return await send_alone(self._client, self._pending.popleft(), self._timeout)
+
+    def _take_writes(self) -> None:
+        size = sum(write.ByteSize() for write in self._pending)
+        while len(self._pending) < SEQUENCE_WRITES and size < SEQUENCE_BYTES:
+            write = next(self._unsent, None)
+            if write is None:
+                return
+            self._pending.append(write)
+            size += write.ByteSize()
+
+    async def _send_sequence(self) -> None:
+        """After a failure of the member, single calls take over: they are repeated, and each object gets its error."""
+        request = pb.SequenceRequest(stop_on_error=self._stop_on_error)
+        for write in self._pending:
+            if isinstance(write, pb.ApplyRequest):
+                request.writes.add(apply=write)
+            else:
+                request.writes.add(delete=write)
+        transport = self._client.transport
+        try:
+            response = await transport.unary("Objects", "Sequence", request, timeout=self._timeout, idempotent=False)
+        except ApiError:
+            self._sends_sequences = False
+            return
+        for result in response.results:
+            self._pending.popleft()
+            self._results.append(batch_result(result))
+            if result.error.reason == "Timeout":
+                self._sends_sequences = False
+
+
+async def send_alone(client: AsyncClient, write: Write, timeout: float) -> WriteResult:
+    """Send one write, and return its result, which may be a failure."""
+    method = "Apply" if isinstance(write, pb.ApplyRequest) else "Delete"
+    try:
+        return write_result(await client.transport.unary("Objects", method, write, timeout=timeout))
+    except ApiError as error:
+        return WriteResult("", None, (), error)
+
+
+async def read_all(read: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:
+    """Return the result of `read` for each item. Several run at once, and the first error in their order is raised."""
+    slots = asyncio.Semaphore(CONCURRENT_READS)
+
+    async def in_slot(item: T) -> R:
+        async with slots:
+            return await read(item)
+
+    tasks = [asyncio.ensure_future(in_slot(item)) for item in items]
+    try:
+        return [await task for task in tasks]
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
