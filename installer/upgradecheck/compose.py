@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 from steersman.client import AsyncClient
-from steersman.types import Service
+from steersman.types import Pod, Service
 from steersman_common.network.virtualaddresses import is_virtual
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_common.pods.containeroptions import newer_options, valid_options_of
 from steersman_common.text.shell import shell_command
 
 
@@ -19,3 +20,10 @@ async def virtual_addresses(client: AsyncClient) -> AsyncIterator[str]:
             projects.add((service.namespace, service.metadata.labels[COMPOSE_PROJECT]))
     for namespace, project in sorted(projects):
         yield shell_command("steer -n {} compose -p {} restart", namespace, project)
+
+
+async def container_options(client: AsyncClient) -> AsyncIterator[str]:
+    """Yield each pod whose containers an agent of 0.9.0 would not start again."""
+    for pod in await client.list(Pod):
+        if not pod.finished and (keys := newer_options(valid_options_of(pod))):
+            yield f"Pod {pod.key} has {' and '.join(keys)}"

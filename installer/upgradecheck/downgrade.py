@@ -36,6 +36,13 @@ CHECKS: Final = {
         Status.WARNING,
         serves="0.9.0",
     ),
+    "container-options": Loss(
+        compose.container_options,
+        "remove these keys from the Compose files, and run `steer compose up`. The older version does not start a "
+        "container that has them",
+        Status.ERROR,
+        serves="0.9.0",
+    ),
     "missing-settings": Loss(
         settings.missing_settings,
         "run these commands. The older version turns off a feature whose annotation is missing, such as the trash",

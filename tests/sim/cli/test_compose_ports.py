@@ -132,3 +132,13 @@ async def test_a_single_server_needs_no_constraint(world):
     await up_as_0_9(releases, web=plain(1, **PORTS))
     await releases.up(web=plain(1, **PORTS))
     assert await policy(releases) == "Local"
+
+
+@simulated
+async def test_dns_is_refused_while_an_agent_of_0_9_runs(world):
+    releases = Releases(world)
+    await releases.up(web=plain(1))
+    status = {"nodeInfo": {"kubeletVersion": "v1.37.0+steersman.0.9.0"}}
+    await releases.client.patch("nodes", "node-1", {"status": status}, subresource="status")
+    assert "Upgrade node-1" in await releases.refused(web=plain(2, dns=["192.0.2.1"]))
+    assert await releases.running() == {"web": "1"}

@@ -15,13 +15,14 @@ from installer.commands.upgradecheck import Checks
 from installer.upgradecheck import downgrade
 from installer.upgradecheck.report import STARTED
 from steersman.errors import unavailable
-from steersman.types import Service
+from steersman.types import Pod, Service
 from steersman.types.storage import PersistentVolume
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_common.network.virtualaddresses import ADDRESS_OF
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, ContainerOptions, encoded
 from steersman_common.settings import spelled_out
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
@@ -162,3 +163,15 @@ async def test_a_rollback_prints_the_restart_of_each_project_with_virtual_addres
     report = await downgrade.examine(client, ["compose-addresses"], [])
     assert report.errors == []
     assert report.findings[0].objects == ["steer -n team compose -p my_shop restart"]
+
+
+async def test_a_rollback_is_stopped_by_a_pod_that_the_older_agent_would_not_start():
+    def pod(name, **options):
+        annotations = {CONTAINER_OPTIONS: encoded(ContainerOptions(**options))}
+        return Pod.from_dict({"metadata": {"name": name, "namespace": "shop", "annotations": annotations}})
+
+    client = AsyncMock()
+    client.list.return_value = [pod("vault", dns=("192.0.2.1",)), pod("web", user="www")]
+    report = await downgrade.examine(client, ["container-options"], [])
+    assert report.errors == ["container-options"]
+    assert report.findings[0].objects == ["Pod shop/vault has dns"]

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _privileges
+from steersman_cli.compose.conversion import _nameservers, _privileges
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion._podstorage import PodStorage
 from steersman_cli.compose.conversion._sharing import Sharing
@@ -27,7 +27,6 @@ DNS_NAME: Final = re.compile(rf"{_DNS_LABEL}(\.{_DNS_LABEL})*")
 _ANNOTATION_KEY: Final = re.compile(rf"({DNS_NAME.pattern}/)?[A-Za-z0-9]([-\w.]{{0,61}}[A-Za-z0-9])?", re.ASCII)
 _HOSTNAME_MAX: Final = 64
 SYSCTL_NOT_ALLOWED: Final = "every node must allow this unsafe sysctl"
-_MORE_NAMESERVERS: Final = 2  # a resolver uses three nameservers, and the first is the cluster's DNS server
 
 
 def restart_policy(service: Document) -> tuple[str, int]:
@@ -122,7 +121,6 @@ def spec(service: Document, notes: Notes, *, local: bool, allowed_sysctls: Colle
     if service.get("uts") and not (service["uts"] == "host" and fields.get("hostNetwork")):
         notes.leave_out("only a service with `network_mode: host` has its node's name", "uts", unsafe=True)
     fields |= {
-        "dnsPolicy": "ClusterFirstWithHostNet" if fields.get("hostNetwork") else "",
         # With a shared process namespace, the pause process reaps zombies.
         "shareProcessNamespace": service.get("init") and not fields.get("hostPID"),
         "os": {"name": "linux"} if service.get("stop_signal") else None,
@@ -131,7 +129,7 @@ def spec(service: Document, notes: Notes, *, local: bool, allowed_sysctls: Colle
             for name, address in _extra_hosts(service, local=local)
             if _is_host_alias(name, address)
         ],
-        "dnsConfig": _dns_config(service, notes),
+        **_nameservers.pod_fields(service),
         "securityContext": _security_context(service, notes, allowed_sysctls),
         **_hostname(service, notes),
     }
@@ -149,20 +147,6 @@ def _hostname(service: Document, notes: Notes) -> Document:
         return {"hostnameOverride" if "." in name else "hostname": name}
     notes.change(f"the container's host name is {object_name(name)}; other services can use both names", "hostname")
     return {"hostname": object_name(name)}
-
-
-def _dns_config(service: Document, notes: Notes) -> Document:
-    if service.get("dns"):
-        notes.change(
-            "the cluster's DNS server is asked first, and forwards to the node's nameservers", "dns", unsafe=True
-        )
-    options = (option.partition(":") for option in service.get("dns_opt") or ())
-    config = {
-        "nameservers": (service.get("dns") or [])[:_MORE_NAMESERVERS],
-        "searches": service.get("dns_search"),
-        "options": [{"name": name} | ({"value": value} if value else {}) for name, _, value in options],
-    }
-    return {key: value for key, value in config.items() if value}
 
 
 def _security_context(service: Document, notes: Notes, allowed_sysctls: Collection[str]) -> Document:

@@ -10,11 +10,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
+from msgspec.structs import replace
+
 from steersman.document import Document
 from steersman_cli.compose.conversion import (
     _binds,
     _hosts,
     _isolation,
+    _nameservers,
     _pods,
     _sharing,
     _targetports,
@@ -173,6 +176,7 @@ class ServiceConverter:
             **_pods.spec(service, notes, local=self.local, allowed_sysctls=self.allowed_sysctls),
         }
         options = _pods.options(service, storage, sharing, notes, local=self.local, job=self._is_job(name))
+        options = replace(options, dns=_nameservers.upstreams(service, project.all_services, notes))
         metadata = _pods.metadata(service, options, local=self.local)
         metadata["labels"] |= selector | _isolation.labels(service)
         metadata["labels"] |= _isolation.shared_labels(project.document, service.get("networks") or ())

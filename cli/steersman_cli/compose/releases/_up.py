@@ -15,6 +15,7 @@ from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import (
     _adoption,
+    _agents,
     _checks,
     _contents,
     _failure,
@@ -126,6 +127,7 @@ class Up:
         documents = [document for name in self._order for document in reversed(conversion.services[name])]
         _checks.owners(target, documents, existing)
         await _adoption.check(target, conversion)
+        await _agents.check(target.client, conversion, self._released)
         await _ports.check_closing(target.client, conversion, self._released, target.objects.live, existing)
         for name in self._started:
             if name not in self._kept or existing[name].kind == "jobs":

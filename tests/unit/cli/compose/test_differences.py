@@ -9,6 +9,7 @@ from steersman_cli.compose.loading.project import Project, ProjectError
 from steersman_cli.compose.releases._watching import Rule
 from steersman_common.annotations import DNS_ALIASES
 from steersman_common.kubelet.environment import expand
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, decoded
 from tests.unit.cli.compose.conftest import container_of, converted, one, pod_of
 
 
@@ -36,7 +37,7 @@ def test_dollar_signs_arrive_as_they_are(text):
         ({"post_start": [{"command": ["id"], "user": "root"}]}, "post_start"),
         ({"deploy": {"update_config": {"delay": "5s"}}}, "delay"),
         ({"gpus": [{"count": -1}]}, "gpus"),
-        ({"dns": ["192.0.2.1"]}, "dns"),
+        ({"dns": ["pihole"]}, "dns"),
         ({"build": {"context": ".", "cache_to": ["x"]}}, "cache_to"),
     ],
 )
@@ -150,3 +151,18 @@ def test_other_projects_get_only_the_aliases_of_the_shared_network():
     conversion = converted({"api": {"networks": networks}}, networks={"edge": {"external": True, "name": "proxy"}})
     aliases = one("Service", conversion, "api")["metadata"]["annotations"][DNS_ALIASES].split(",")
     assert aliases == ["shop-api-1", "compose-proxy/api", "compose-proxy/orders", "compose-proxy/shop-api-1"]
+
+
+def test_dns_names_the_upstream_and_a_services_fixed_address_follows_the_service():
+    unbound = {"networks": {"default": {"ipv4_address": "10.2.0.200"}}}
+    conversion = converted({"web": {"dns": ["127.0.0.1", "10.2.0.200"]}, "my_unbound": unbound})
+    template = one("Deployment", conversion, "web")["spec"]["template"]
+    assert decoded(template["metadata"]["annotations"][CONTAINER_OPTIONS]).dns == ("127.0.0.1", "my-unbound")
+    assert not template["spec"].keys() & {"dnsPolicy", "dnsConfig"}
+    assert [finding.path[1] for finding in conversion.findings] == ["my_unbound"]
+
+
+def test_dns_on_the_hosts_network_goes_into_resolv_conf():
+    conversion = converted({"web": {"dns": ["127.0.0.1"], "network_mode": "host"}})
+    spec = one("Deployment", conversion, "web")["spec"]["template"]["spec"]
+    assert (spec["dnsPolicy"], spec["dnsConfig"]) == ("None", {"nameservers": ["127.0.0.1"]})

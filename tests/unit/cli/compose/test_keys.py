@@ -76,7 +76,7 @@ UNSAFE = [
     ("group_add: [audio]", "group_add"),
     ("sysctls: {net.ipv6.conf.all.disable_ipv6: 1}", "sysctls.net.ipv6.conf.all.disable_ipv6"),
     ("ulimits: {memlock: -1}", "ulimits.memlock"),
-    ("dns: 192.0.2.1", "dns"),
+    ("dns: pihole", "dns"),
     ("ports: ['192.0.2.1:80:80']", "ports"),
     ("networks: {default: {ipv4_address: 192.0.2.2}}", "networks.default.ipv4_address"),
     ("logging: {driver: syslog}", "logging.driver"),
