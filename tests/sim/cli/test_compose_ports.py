@@ -109,7 +109,8 @@ async def test_up_refuses_to_close_a_port_and_prints_a_constraint_that_works(wor
     await up_as_0_9(releases, web=plain(1, **PORTS))
     (home,) = await nodes(releases)
     revision = (await releases.client.get("deployments", "web", "p"))["metadata"]["resourceVersion"]
-    said = await releases.refused(web=plain(1, platform="linux/amd64", **PORTS))
+    any_node = {"placement": {"constraints": ["node.role == worker", "node.platform.os == linux"]}}
+    said = await releases.refused(web=plain(1, deploy=any_node, **PORTS))
     closing = ", ".join(address for node, address in ADDRESSES.items() if node != home)
     assert f"service web would stop answering at {closing}." in said
     assert (await releases.client.get("deployments", "web", "p"))["metadata"]["resourceVersion"] == revision

@@ -27,8 +27,7 @@ from steersman_common.notfound import ignoring
 from steersman_common.volumes.local import SELECTED_NODE
 from steersman_common.wellknown import HOSTNAME
 
-_PLATFORM_LABELS: Final = ("kubernetes.io/arch", "kubernetes.io/os")  # `platform` constrains these, and chooses no node
-_ANY_NODE: Final = "NODE"
+_ANY_NODES: Final = ("node.role", "node.platform.")  # a constraint on these chooses no node
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,10 +92,11 @@ async def check_closing(
     """Raises StartError if one of these services would lose an address, and its file does not say where it runs."""
     changing = {}
     for name in names:
-        *parts, workload = conversion.services[name]
-        for part in filter(_overlap.keeps_client_address, parts):
+        if _is_placed(conversion.definitions[name]):
+            continue
+        for part in filter(_overlap.keeps_client_address, conversion.services[name]):
             old = live.get(key_of(part))
-            if old is not None and not _overlap.keeps_client_address(old) and not _is_placed(workload):
+            if old is not None and not _overlap.keeps_client_address(old):
                 changing[name] = Service.from_dict(old)
     if not changing:
         return
@@ -116,12 +116,11 @@ async def check_closing(
         )
 
 
-def _is_placed(workload: Document) -> bool:
-    """Whether a service runs on every node, or its file chooses the nodes."""
-    affinity = workload["spec"]["template"]["spec"].get("affinity", {}).get("nodeAffinity", {})
-    terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", {}).get("nodeSelectorTerms", ())
-    keys = {rule["key"] for term in terms for rule in (*term.get("matchExpressions", ()), *term.get("matchFields", ()))}
-    return workload["kind"] == "DaemonSet" or bool(keys.difference(_PLATFORM_LABELS))
+def _is_placed(definition: Document) -> bool:
+    """Whether a service runs on every node, or its file chooses the nodes. `x-machines` is among the constraints."""
+    deploy = definition.get("deploy") or {}
+    constraints = (deploy.get("placement") or {}).get("constraints") or ()
+    return deploy.get("mode") == "global" or any(not text.strip().startswith(_ANY_NODES) for text in constraints)
 
 
 def _claim_nodes(workload: Document, live: Mapping[tuple[str, str], Document]) -> list[str]:
@@ -159,7 +158,7 @@ def _closing(name: str, balancer: Service, homes: Sequence[str], nodes: Nodes) -
 
 
 def _constraint(homes: Sequence[str], nodes: Nodes) -> str:
-    hostnames = [nodes.hostname(name) for name in homes] or [_ANY_NODE]
+    hostnames = [nodes.hostname(name) for name in homes] or ["NODE"]
     if len(hostnames) > 1:
         return f"\n    x-machines: [{', '.join(hostnames)}]"
     return f"\n    deploy: {{placement: {{constraints: [node.hostname == {hostnames[0]}]}}}}"
