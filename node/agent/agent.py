@@ -153,6 +153,7 @@ class Agent:
             "node status": parts.status.run,
             "disk watch": parts.disk_watch.run,
             "disk floors": parts.status.report_disk_floors,
+            "Docker's data": lambda: parts.status.report_docker_data(parts.host_data.summary),
             "runtime outages": parts.status.report_runtime_outages,
             "housekeeping": parts.housekeeping.run,
             "kept logs": parts.kept_logs.run,

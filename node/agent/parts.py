@@ -63,6 +63,7 @@ from node.pressure.shutdown import ShutdownManager
 from node.pressure.signals import Signals, device_of
 from node.pressure.usage import PodUsage
 from node.runtime.interface import Runtime
+from node.runtime.oci.cgroups import pod_path
 from node.settings.agent import AgentConfig
 from node.state.assignments import Assignments, Difference
 from node.state.objectfiles import ObjectFiles
@@ -72,6 +73,7 @@ from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
 from node.volumes import layouts
 from node.volumes.csi.manager import CSIManager
+from node.volumes.docker.survey import HostData
 from node.volumes.failover.receiver import Receiver
 from node.volumes.failover.sender import Sender
 from node.volumes.files import seenmounts
@@ -455,8 +457,16 @@ class Parts:
             unreadable=partial(unreadable_directories, self.volumes.notes),
         )
         self.pages = Pages(self.metrics, reader, sources)
+        self.host_data = host_data = HostData(
+            pod_path(config.cgroup_parent, ""), is_lab=config.lab_shared_paths is not None
+        )
         self.volume_streams = VolumeStreams(
-            self.assignments, self.volumes.notes, config.cgroup_parent, self.trash, self.room
+            self.assignments,
+            self.volumes.notes,
+            config.cgroup_parent,
+            self.trash,
+            self.room,
+            host_data.volume_directory,
         )
         inspections = InspectionServer(
             self.workers.find,
@@ -468,6 +478,7 @@ class Parts:
             partial(misplaced.find, self.pod_host),
             self.kept_logs,
             data_plane.network.test_large_packets,
+            host_data,
         )
         self.streams = StreamServer(
             self.runtime,

@@ -1,6 +1,6 @@
 """Runs the network checks that a member requests for `steer why`, in the network namespace of a pod or the host.
 
-The questions about the logs of deleted pods arrive here too.
+The questions about the logs of deleted pods, and about a Compose project's data, arrive here too.
 """
 
 from __future__ import annotations
@@ -20,11 +20,13 @@ from net.kernel.netns import NamespaceThread
 from net.services import rules
 from net.services.endpointslicecache import service_of
 from node.envoy.manager import EnvoyManager
+from node.host.isolation import in_thread
 from node.inspection import names, sockets
 from node.inspection.measurements import Meter
 from node.keptlogs.store import KeptLogs
 from node.pods.host import ClusterFacts
 from node.state.assignments import Assignments
+from node.volumes.docker.survey import HostData
 from steersman.types import Pod
 from steersman_common.kubelet.state import PodLocal
 from steersman_common.network.ipfamilies import families_of
@@ -46,10 +48,12 @@ from steersman_common.nodes.inspections import (
     Resolve,
     SendRequest,
     Sockets,
+    SurveyData,
 )
 
 T = TypeVar("T")
 MAX_CONCURRENT: Final = 16  # each question in progress uses a thread
+MAX_SURVEYS: Final = 4  # at a time; any user of a namespace can ask for one
 SEARCH_S: Final = 1.0  # how long a measurement waits for the search of a pod's volumes
 CHANGED: Final = "the proxy's configuration has just changed"
 
@@ -75,7 +79,9 @@ class InspectionServer:
         find_misplaced: Callable[[Pod, PodLocal], Awaitable[tuple[MisplacedData, ...]]],
         kept_logs: KeptLogs,
         test_large_packets: Callable[[Collection[str]], Awaitable[Mapping[str, Problem | None]]],
+        host_data: HostData,
     ) -> None:
+        self._host_data = host_data
         self._test_large_packets = test_large_packets
         self._kept_logs = kept_logs
         self._lookup = lookup
@@ -87,6 +93,7 @@ class InspectionServer:
         self._find_misplaced = find_misplaced
         self._searches: dict[str, asyncio.Future[tuple[MisplacedData, ...]]] = {}  # by pod UID
         self._slots = asyncio.Semaphore(MAX_CONCURRENT)
+        self._survey_slots = asyncio.Semaphore(MAX_SURVEYS)
 
     async def answer(self, encoded: bytes) -> bytes:
         """Decode a question, and return the encoded answer. Raises InspectionError."""
@@ -96,6 +103,8 @@ class InspectionServer:
             raise InspectionError(TOO_OLD) from None
         if isinstance(question, ListKeptLogs | ReadKeptLog):  # they wait for the disk, and must not take the slots
             return msgspec.json.encode(await self._inspect_logs(question))
+        if isinstance(question, SurveyData):
+            return msgspec.json.encode(await self._survey(question))
         async with self._slots:
             try:
                 if isinstance(question, CountBackends):
@@ -117,6 +126,13 @@ class InspectionServer:
             return await self._kept_logs.read(question)
         except OSError as error:
             raise InspectionError(f"it cannot read its kept logs: {error}") from error
+
+    async def _survey(self, question: SurveyData) -> object:
+        try:
+            async with self._survey_slots:
+                return await in_thread(self._host_data.survey, question)
+        except OSError as error:
+            raise InspectionError(str(error)) from error
 
     async def _measure_paths(self, question: MeasurePaths) -> dict[str, PathFault | None]:
         problems = await self._test_large_packets(question.nodes)

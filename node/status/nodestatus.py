@@ -29,6 +29,7 @@ from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.conditionfields import ConditionFields, PodNetworkProblem
+from steersman_common.volumes.hostdata import DockerData
 from steersman_common.volumes.room import DiskFloor, DiskFloors
 from steersman_common.wellknown import ARCH_LABEL, BETA_ARCH_LABEL, BETA_OS_LABEL, HOSTNAME, OS_LABEL
 
@@ -143,6 +144,7 @@ class NodeStatus:
         ipv6: str = "",
         floors: tuple[DiskFloor, ...] = (),
         external_ports: ExternalPorts | None = None,
+        docker_data: DockerData | None = None,
     ) -> tuple[Document, bool]:
         """Return the NodeStatus document, and whether anything but the heartbeat times has changed.
 
@@ -159,6 +161,8 @@ class NodeStatus:
             messages[DiskFloors(floors)] = next(
                 each["message"] for each in conditions if each["type"] == DiskFloors.TYPE
             )
+        if docker_data is not None:
+            messages[docker_data] = ""
         if meshed:
             details = {"reason": "ProxyListens", "message": "the node's proxy serves the mesh"}
             conditions.append({"type": "MeshReady", "status": "True", **details})

@@ -24,11 +24,13 @@ from steersman.clock import rfc3339
 from steersman_common.network import podencryption
 from steersman_common.network.externaladdresses import ExternalPorts
 from steersman_common.network.nodebalancer import PORTS_IN_USE
+from steersman_common.volumes.hostdata import DockerData
 from steersman_common.volumes.room import DiskFloor
 
 log = logging.getLogger(__name__)
 
 PERIOD_S = 10.0  # how often the status is checked; it is sent only when it has changed
+DOCKER_PERIOD_S = 60.0  # the report counts only once the node is down
 RUNTIME_GRACE_S = 5.0  # a shorter outage of the runtime, such as a restart, does not make the node NotReady
 
 
@@ -57,6 +59,7 @@ class StatusUpdater:
         self._disk_problem = disk_problem
         self._network_problem = network_problem
         self._floors: tuple[DiskFloor, ...] = ()
+        self._docker_data: DockerData | None = DockerData(is_unknown=True)
         self._status: NodeStatus | None = None
         self._recorded_reasons: dict[str, str] = {}  # by condition type: the reason in the latest event
         self._runtime_lost_at = -math.inf
@@ -126,6 +129,13 @@ class StatusUpdater:
                 self.update()
             await self._host.sleep(PERIOD_S)
 
+    async def report_docker_data(self, read: Callable[[], DockerData | None]) -> None:
+        """Keep the names of Docker's volumes up to date, until cancelled. `read` may wait for a disk."""
+        while True:
+            self._docker_data = await self._host.in_thread(read)
+            self.update()
+            await self._host.sleep(DOCKER_PERIOD_S)
+
     async def report_runtime_outages(self) -> None:
         """Update the status as soon as an outage of the runtime outlasts the grace period, until cancelled."""
         while True:
@@ -164,6 +174,7 @@ class StatusUpdater:
             encryption=self._data_plane.network.encryption,
             ipv6=self._data_plane.refresh_ipv6(),
             floors=self._floors,
+            docker_data=self._docker_data,
             external_ports=self._data_plane.external_ports(),
         )
         if changed:

@@ -5,6 +5,7 @@ labpaths/    keeps a lab's host paths on the node's own disk
 sources/     hostPath, local and NFS volumes, and the plug-in for a claim
 csi/         the volumes of CSI drivers
 upkeep/      prepares, clones, watches and deletes provisioned volumes
+docker/      reads Docker's volumes and containers, for projects that move in
 failover/    keeps the copies of replicated volumes
 transfer/    sends and receives data, for backups and moves
 copying/     copies data on this host, and stops writes meanwhile

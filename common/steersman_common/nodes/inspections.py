@@ -347,6 +347,20 @@ class ReadKeptLog(Struct, frozen=True, tag=True):
     timestamps: bool = False
 
 
+class SurveyData(Struct, frozen=True, tag=True):
+    """One node's part of a `hostdata.Survey`. The reply is `hostdata.NodeFacts`.
+
+    `fingerprinted` are those of the `volumes` whose fingerprint is wanted.
+    """
+
+    project: str
+    volumes: tuple[str, ...] = ()
+    fingerprinted: tuple[str, ...] = ()
+    directories: tuple[str, ...] = ()
+    new_services: tuple[str, ...] = ()
+    creates: bool = False
+
+
 Question = (
     ListSockets
     | Resolve
@@ -359,4 +373,5 @@ Question = (
     | MeasureNode
     | ListKeptLogs
     | ReadKeptLog
+    | SurveyData
 )

@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
 
@@ -24,10 +25,11 @@ from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.copying.filecopy import Check
 from node.volumes.files import archives
+from node.volumes.files.usage import tree_size
 from node.volumes.records import inventory, lineage, pathusers, provisioned
 from node.volumes.records.lineage import Stage
 from node.volumes.space.room import Room
-from node.volumes.transfer import conversion, export, steps
+from node.volumes.transfer import changes, conversion, export, steps
 from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash.trash import Trash
 from steersman.types.core import Pod
@@ -93,9 +95,21 @@ class _BlockingPeer:
 
 
 class VolumeStreams:
-    """The volume transfers of one node. `notes` is the directory of the agent's volume records (see `provisioned`)."""
+    """The volume transfers of one node. `notes` is the directory of the agent's volume records (see `provisioned`).
 
-    def __init__(self, assignments: Assignments, notes: Path, cgroup_parent: str, trash: Trash, room: Room) -> None:
+    `docker_volume` returns the directory of one of Docker's volumes, by its name.
+    """
+
+    def __init__(
+        self,
+        assignments: Assignments,
+        notes: Path,
+        cgroup_parent: str,
+        trash: Trash,
+        room: Room,
+        docker_volume: Callable[[str], Path],
+    ) -> None:
+        self._docker_volume = docker_volume
         self._room = room
         self._assignments = assignments
         self._notes = notes
@@ -128,6 +142,9 @@ class VolumeStreams:
         await peer.send(last)
 
     def _transfer(self, start: pb.VolumesStart, peer: _BlockingPeer) -> None:
+        if start.docker_volume and start.mode == start.EXPORT_UNUSED:
+            _send_docker_volume(peer, partial(self._docker_volume, start.docker_volume))
+            return
         volumes = [_decode(document) for document in start.volumes]
         with self._exclusive({provisioned.path_of(volume) for volume in volumes}):
             if start.mode in (start.EXPORT, start.EXPORT_UNUSED):
@@ -313,6 +330,18 @@ def _send_volume(peer: _BlockingPeer, volume: PersistentVolume, path: Path, sour
         sha256 = _send_chunks(peer, chunks, sources.check)
     sources.confirm(volume.name)
     peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256, files_changed=changed is not None and changed.is_set())))
+
+
+def _send_docker_volume(peer: _BlockingPeer, find_unused: Callable[[], Path]) -> None:
+    """Nothing keeps Docker from starting a container meanwhile, so the archive ends only if the volume is as before."""
+    directory = find_unused()
+    before = changes.fingerprint(directory)
+    peer.send(Frame(volumes_ready=pb.VolumesReady(total_bytes=tree_size(directory)[0], fingerprint=before.hex())))
+    with archives.packing(directory) as chunks:
+        sha256 = _send_chunks(peer, chunks, lambda: None)
+    if changes.fingerprint(find_unused()) != before:
+        raise ConfigError(f"the files in {directory} changed during the copy: stop the program that writes to them")
+    peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256)))
 
 
 def _send_chunks(peer: _BlockingPeer, chunks: Iterator[bytes], check: Check) -> str:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Generator, Iterable, Mapping, Sequence
+from contextlib import aclosing, asynccontextmanager, closing, suppress
 from typing import Final, Protocol
 
 from steersman._mergepatch import merge_patch
@@ -49,6 +49,20 @@ def format_size(count: int) -> str:
     return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.1f} MB"
 
 
+async def read_in_thread(chunks: Generator[bytes, None, None]) -> AsyncGenerator[bytes, None]:
+    """Yield the chunks of a generator that blocks, and close it."""
+    with closing(chunks):
+        while True:
+            reading = asyncio.ensure_future(asyncio.to_thread(next, chunks, b""))
+            try:
+                chunk = await asyncio.shield(reading)
+            finally:
+                await asyncio.gather(reading, return_exceptions=True)  # a running generator cannot be closed
+            if not chunk:
+                return
+            yield chunk
+
+
 class _Call:
     """One call of `Streams.Volumes`."""
 
@@ -77,6 +91,7 @@ class _Call:
         wants_layers: bool = False,
         max_steps: int = 0,
         may_stop_writes: bool = False,
+        docker_volume: str = "",
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
@@ -94,6 +109,7 @@ class _Call:
                     wants_layers=wants_layers,
                     max_steps=max_steps,
                     may_stop_writes=may_stop_writes,
+                    docker_volume=docker_volume,
                 )
             )
         )
@@ -149,6 +165,8 @@ class Export:
         self._call = call
         self.live_reason = ready.live_reason
         self.stops_writes = ready.stops_writes  # until the last archive has been read
+        self.total_bytes = ready.total_bytes  # of a Docker volume, as is the fingerprint
+        self.fingerprint = ready.fingerprint
         self.layered = frozenset(ready.layered)  # call `next_files` before `next_archive` for these volumes
         self.plain_reasons = dict(ready.plain_reasons)  # by volume: why its files could not be compared
         self.files_changed = False  # whether the node saw files change while it read the last archive
@@ -222,6 +240,16 @@ async def exported(
             ready = (await call.receive("volumes_ready")).volumes_ready
         yield Export(call, ready, names)
         await call.receive("exit")  # the node has deleted its copies
+    finally:
+        call.stream.cancel()
+
+
+@asynccontextmanager
+async def exported_from_docker(client: AsyncClient, node: str, name: str) -> AsyncIterator[Export]:
+    """Have a node read one of Docker's volumes. Its archive fails if the files change. Raises ApiError, VolumeError."""
+    call = _Call(client, node)
+    try:
+        yield Export(call, await call.start(Start.EXPORT_UNUSED, [], docker_volume=name), ())
     finally:
         call.stream.cancel()
 

@@ -57,7 +57,7 @@ class Transfer:
         self.is_reading.set()
         self.sent: list[Frame] = []
         self._frames = asyncio.Queue[Frame]()
-        streams = VolumeStreams(Assignments(), host.notes, "nowhere", host.trash, host.room)
+        streams = VolumeStreams(Assignments(), host.notes, "nowhere", host.trash, host.room, Path)
         start = Start(mode=mode, volumes=[json.dumps(volume.to_dict()).encode()], hold=True, **options)
         self._task = asyncio.create_task(streams.serve(start, self))
 

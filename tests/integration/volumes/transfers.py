@@ -78,7 +78,7 @@ class TransferHost:
     def __init__(self, directory: Path) -> None:
         self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
         self.room = room_without_trash()
-        self.streams = VolumeStreams(self.assignments, self.notes, "nowhere", Mock(paths=set), self.room)
+        self.streams = VolumeStreams(self.assignments, self.notes, "nowhere", Mock(paths=set), self.room, Mock())
 
     def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
         name = f"pvc-{number:08d}-0000-0000-0000-000000000000"

@@ -77,7 +77,7 @@ class KeepingNodes:
             frames = [RefusedError(503, "ServiceUnavailable", fault).frame]
         else:
             server = InspectionServer(
-                Mock(), Mock(), Mock(), Mock(), Mock(), Mock(), Mock(), self._stores[start.inspect.node], Mock()
+                Mock(), Mock(), Mock(), Mock(), Mock(), Mock(), Mock(), self._stores[start.inspect.node], Mock(), Mock()
             )
             frames = [StreamFrame(stdout=await server.answer(start.inspect.question)), StreamFrame(exit=ExitStatus())]
         return AsyncMock(receive=AsyncMock(side_effect=frames))
