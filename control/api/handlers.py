@@ -20,6 +20,7 @@ from control.api.cluster.component_status import ComponentStatuses
 from control.api.context import ApiContext, mode_of
 from control.api.messages import BATCH_LIMIT, uid_of
 from control.api.reads.guard import guarded, guarded_stream
+from control.api.reads.hostdata import survey_data
 from control.api.reads.objects import ObjectReader, check_namespace, unknown_subresource, virtual_of
 from control.api.reads.problems import list_records
 from control.api.reads.watches import WatchReader
@@ -148,6 +149,10 @@ class Handlers:
     async def read_kept_log(self, request: pb.ReadKeptLogRequest, caller: Caller) -> pb.ReadKeptLogResponse:
         """Read a log of a deleted pod."""
         return pb.ReadKeptLogResponse(data=await guarded((await self._reasons()).kept_logs.read(request, caller)))
+
+    async def survey_data(self, request: pb.SurveyDataRequest, caller: Caller) -> pb.SurveyDataResponse:
+        """Ask the nodes for the data that a Compose project has outside the cluster."""
+        return await guarded(survey_data(self.context, self._open_stream, request, caller))
 
     async def health(self, namespace: str, at: str, caller: Caller) -> dict[str, Any]:
         """Judge the objects that the caller may list, for the dashboard."""

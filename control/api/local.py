@@ -39,6 +39,7 @@ class LocalTransport:
             "History": handlers.history,
             "Moment": handlers.moment,
             "Why": handlers.why,
+            "SurveyData": handlers.survey_data,
             "Changes": handlers.changes,
             "KeptLogs": handlers.kept_logs,
             "ReadKeptLog": handlers.read_kept_log,

@@ -114,6 +114,7 @@ ROWS: Final[Mapping[str, Mapping[str, Row]]] = {
         "Problems": _objects("get"),
         "KeptLogs": _objects("get"),
         "ReadKeptLog": _objects("get"),
+        "SurveyData": Row(Check.OBJECTS, takes_seat=False),  # it waits for the nodes' disks
     },
     "steersman.v1.Scheduling": {
         "Offers": Row(Check.OBJECTS, Action("list"), takes_seat=False),

@@ -71,6 +71,7 @@ class ObjectsServicer(_Servicer):
             Changes=handlers.changes,
             KeptLogs=handlers.kept_logs,
             ReadKeptLog=handlers.read_kept_log,
+            SurveyData=handlers.survey_data,
             Problems=handlers.problems,
             Trace=handlers.trace,
         )
