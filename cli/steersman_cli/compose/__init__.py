@@ -2,6 +2,7 @@
 
     loading/      reads a project with Docker's own docker-compose: interpolation, .env, extends, include, profiles
     conversion/   converts it to objects, and reports unsupported keys
+    intake/       checks and copies the data that a project has before its claims exist
     releases/     applies those objects to a cluster, and reads and removes what runs there
 
 A project is a namespace, so its services find each other by their names. The agent carries out the settings that

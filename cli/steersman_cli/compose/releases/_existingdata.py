@@ -1,0 +1,33 @@
+"""Runs the steps of `intake` for an `up`. Both raise StartError and ApiError."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from steersman_cli.compose.conversion.convert import Conversion
+from steersman_cli.compose.intake.intake import Intake, IntakeError
+from steersman_cli.compose.releases._states import Service
+from steersman_cli.compose.releases._waiting import StartError
+from steersman_common import scaledtozero
+
+
+async def check(intake: Intake, conversion: Conversion, names: Sequence[str], existing: Mapping[str, Service]) -> None:
+    """Refuse data that the services in `names` cannot use."""
+    starting = [name for name in names if conversion.services[name][-1]["spec"].get("replicas") != 0]
+    running = [name for name, service in existing.items() if not service.is_stopped or _is_restarting(service)]
+    try:
+        await intake.check(starting=starting, running=running, new=conversion.services.keys() - existing.keys())
+    except IntakeError as error:
+        raise StartError(str(error)) from None
+
+
+async def bring(intake: Intake) -> None:
+    try:
+        await intake.bring()
+    except IntakeError as error:
+        raise StartError(str(error)) from None
+
+
+def _is_restarting(service: Service) -> bool:
+    """A refusal would leave such a service stopped."""
+    return scaledtozero.RESTARTING in service.workload["metadata"].get("annotations", {})
