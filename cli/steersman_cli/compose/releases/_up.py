@@ -12,12 +12,14 @@ from dataclasses import dataclass, replace
 from steersman.errors import ApiError
 from steersman_cli.compose.conversion import _binds, _claims, _sharing
 from steersman_cli.compose.conversion.convert import Conversion
+from steersman_cli.compose.intake.intake import Intake
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import (
     _adoption,
     _agents,
     _checks,
     _contents,
+    _existingdata,
     _failure,
     _namespace,
     _ports,
@@ -92,6 +94,7 @@ class Up:
         self._released = [name for name in self._started if name not in self._kept]
         self._orphans = sorted(existing.keys() - project.all_services.keys())
         self._leaving = self._orphans if options.remove_orphans else []
+        self._intake = Intake(self._target.client, project, conversion, self._target.say)
 
     async def run(self, timeout_s: float) -> None:
         """Raises StartError and ApiError."""
@@ -129,6 +132,8 @@ class Up:
         await _adoption.check(target, conversion)
         await _agents.check(target.client, conversion, self._released)
         await _ports.check_closing(target.client, conversion, self._released, target.objects.live, existing)
+        await _existingdata.check(self._intake, conversion, self._order, existing)
+        conversion = replace(conversion, shared=(*conversion.shared, *self._intake.external_claims))
         for name in self._started:
             if name not in self._kept or existing[name].kind == "jobs":
                 await _checks.mounts(target.client, conversion, name, target.namespace)
@@ -293,6 +298,7 @@ class Up:
         target = self._target
         if not self._existing:
             await _namespace.ensure(target.client, target.namespace, target.project)
+        await _existingdata.bring(self._intake)
         # Give up the claims that are now external, so that no `down` deletes them, whichever file it reads.
         if any((volume or {}).get("external") for volume in (self._project.document.get("volumes") or {}).values()):
             known = await target.remover.claims(self._existing)
