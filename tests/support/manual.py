@@ -17,7 +17,7 @@ and gets the block from `runbook`. Every block of these pages, in any language, 
 `newcomer.py` follows the README, the tutorial and the guide to Ingresses: in a lab with
 `tests/e2e/clients/test_readme.py`, and on installed hosts in the suite `archive`. `tests/e2e/clients/test_manual.py`
 runs the other pages of `docs/start` and `docs/guides`, and the examples' READMEs. The runbooks run on installed hosts,
-in the suites `backup`, `recovery` and `installations`. So does the guide to deploying, in the suite `compose`.
+in the suites `backup`, `compose`, `recovery` and `installations`. So does the guide to deploying.
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ RUNBOOKS = (
     "backup.md",
     "incremental-backups.md",
     "live-copies.md",
+    "move-from-compose.md",
     "reboots.md",
     "recover.md",
     "recover-control-plane.md",
