@@ -45,7 +45,7 @@ services:
       - ./media/downloads:/downloads
   db:
     image: postgres:17-alpine
-    restart: unless-stopped
+    restart: always
     environment: {{POSTGRES_PASSWORD: secret}}
     volumes: [./postgres:/var/lib/postgresql/data]
     networks: {{default: {{aliases: [database]}}}}

@@ -85,16 +85,28 @@ def later_data(moved: Project) -> dict[str, str]:
     return moved.data()
 
 
+def refusal(steersman: Project) -> str:
+    """Return the error of an `up` that must start nothing."""
+    message = steersman.compose("up --wait", code=1)
+    print(message)
+    assert steersman.admin.on(steersman.host, "steer get pods -n shop -o name") == ""
+    return message
+
+
 def test_docker_keeps_serving_beside_the_new_cluster(docker: Project, steersman: Project, expected: Observed) -> None:
     assert docker.network() == expected.network
 
 
 def test_up_refuses_while_docker_runs_on_the_data(docker: Project, steersman: Project, expected: Observed) -> None:
-    refusal = steersman.compose("up --wait", code=1)
-    print(refusal)
-    assert "docker" in refusal.lower()
-    assert steersman.admin.on(steersman.host, "steer get pods -n shop -o name") == ""
+    message = refusal(steersman)
+    for service in ("web", "worker", "db", "redis"):
+        assert f"shop-{service}-1" in message
     assert docker.data() == expected.data
+
+
+def test_up_refuses_while_docker_would_start_at_the_next_boot(docker: Project, steersman: Project) -> None:
+    docker.compose("stop")
+    assert "docker update --restart=no shop-db-1" in refusal(steersman)
 
 
 @pytest.mark.parametrize("kind", DATA)
@@ -158,8 +170,15 @@ def test_docker_finds_its_directories_and_volumes_again(
 
 
 def test_up_refuses_again_while_docker_runs(steersman: Project) -> None:
-    assert "docker" in steersman.compose("up --wait", code=1).lower()
-    assert steersman.admin.on(steersman.host, "steer get pods -n shop -o name") == ""
+    assert "shop-db-1" in refusal(steersman)
+
+
+def test_up_refuses_a_copy_that_is_older_than_dockers_volume(docker: Project, steersman: Project) -> None:
+    docker.write("third")
+    docker.compose("down")
+    assert "shop_redis" in refusal(steersman)
+    docker.compose("up --wait")
+    docker.await_services()
 
 
 def test_deleting_the_volumes_and_the_cluster_leaves_dockers_data(docker: Project, steersman: Project) -> None:
