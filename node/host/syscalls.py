@@ -11,8 +11,11 @@ import ctypes
 import os
 from typing import Final
 
-SYS_PIDFD_SEND_SIGNAL: Final = 424  # both system call numbers are the same on x86-64 and arm64
+SYS_PIDFD_SEND_SIGNAL: Final = 424  # these system call numbers are the same on x86-64 and arm64
 SYS_PIDFD_OPEN: Final = 434
+SYS_OPENAT2: Final = 437
+RESOLVE_NO_MAGICLINKS: Final = 0x02
+RESOLVE_IN_ROOT: Final = 0x10
 SYNC_FILE_RANGE_WRITE_AND_WAIT: Final = 7
 FALLOC_FL_PUNCH_HOLE_KEEP_SIZE: Final = 3
 
@@ -34,6 +37,12 @@ def pidfd_open(pid: int) -> int:
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal to the process of a descriptor from `pidfd_open`. Raises OSError."""
     _checked(_libc.syscall(SYS_PIDFD_SEND_SIGNAL, pidfd, number, None, 0))
+
+
+def open_in_root(root: int, path: str, flags: int) -> int:
+    """Open a path as if the directory `root` were the root, so that no link leads out of it. Raises OSError."""
+    how = (ctypes.c_uint64 * 3)(flags | os.O_CLOEXEC, 0, RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS)
+    return _checked(_libc.syscall(SYS_OPENAT2, root, os.fsencode(path), how, ctypes.c_size_t(ctypes.sizeof(how))))
 
 
 def write_back(file: int) -> None:
