@@ -11,7 +11,7 @@ import click
 
 from steersman._client.reads import Reads
 from steersman.types import Node
-from steersman_cli.commands.apps.compose.history import listing_format_option
+from steersman_cli.commands.apps.compose.history import listing_format_option, releases_of
 from steersman_cli.commands.apps.compose.selection import Selection
 from steersman_cli.compose.releases._states import Container
 from steersman_cli.framework.output import DATA_FORMATS, print_data, print_line, print_rows
@@ -56,12 +56,14 @@ def images(selection: Selection, services: tuple[str, ...], quiet: bool, output:
     """
 
     async def work(client: Reads) -> list[UsedImage]:
-        containers, existing, sizes = await asyncio.gather(
-            selection.containers(client), selection.services(client), _sizes(client)
+        containers, existing, sizes, names = await asyncio.gather(
+            selection.containers(client), selection.services(client), _sizes(client), _written_names(selection, client)
         )
         selection.check_services(services, {*existing, *(container.service for container in containers)})
         return [
-            _image_of(container, sizes) for container in containers if not services or container.service in services
+            _image_of(container, sizes, names)
+            for container in containers
+            if not services or container.service in services
         ]
 
     used = selection.read(work)
@@ -84,9 +86,22 @@ async def _sizes(client: Reads) -> dict[tuple[str, str], int]:
     return sizes
 
 
-def _image_of(container: Container, sizes: Mapping[tuple[str, str], int]) -> UsedImage:
+async def _written_names(selection: Selection, client: Reads) -> dict[tuple[str, str], str]:
+    """Return the names in the Compose file, by service and the name in its pods, to which `up` has added a digest."""
+    names = {}
+    with ignoring("Forbidden"):
+        for release in await releases_of(selection, client):
+            for service, image in release.images.items():
+                names[service, f"{image.name}@{image.digest}"] = image.name
+    return names
+
+
+def _image_of(
+    container: Container, sizes: Mapping[tuple[str, str], int], names: Mapping[tuple[str, str], str]
+) -> UsedImage:
     pod = container.pod
-    repository = pod.spec.containers[0].image
+    image = pod.spec.containers[0].image
+    repository = names.get((container.service, image), image)
     tag = None
     try:
         name = parse(repository)
