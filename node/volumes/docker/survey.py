@@ -13,7 +13,7 @@ from node.volumes.docker.containers import Container
 from node.volumes.docker.engines import Engine
 from node.volumes.docker.writers import Writers
 from node.volumes.files import disks
-from node.volumes.transfer.changes import fingerprint
+from node.volumes.files.fingerprint import lasting_fingerprint
 from steersman_common import strictpath
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.nodes.inspections import SurveyData
@@ -109,7 +109,7 @@ def _volume_facts(name: str, having: Sequence[Engine], users: Writers, *, wants_
         )
     elif not strictpath.is_dir(files):
         obstacle = f"{files} is missing. If it is a link, mount the disk that it leads to"
-    stamp = fingerprint(files).hex() if wants_fingerprint and obstacle is None else None
+    stamp = lasting_fingerprint(files) if wants_fingerprint and obstacle is None else None
     return VolumeFacts(str(files), bool(with_data), obstacle, users.of(files), stamp)
 
 

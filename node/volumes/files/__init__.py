@@ -5,6 +5,7 @@ longpaths.py    unpacks paths that are too long for the kernel
 setgid.py       sets the bits that tar could not set
 speciallinks.py keeps hard links between FIFOs and between devices
 usage.py        measures a tree
+fingerprint.py  tells whether a tree has changed
 extents.py      finds the blocks that a file shares with a clone
 quota.py        limits a tree's size
 ownership.py    applies an fsGroup

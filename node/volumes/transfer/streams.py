@@ -25,11 +25,12 @@ from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.copying.filecopy import Check
 from node.volumes.files import archives
+from node.volumes.files.fingerprint import lasting_fingerprint
 from node.volumes.files.usage import tree_size
 from node.volumes.records import inventory, lineage, pathusers, provisioned
 from node.volumes.records.lineage import Stage
 from node.volumes.space.room import Room
-from node.volumes.transfer import changes, conversion, export, steps
+from node.volumes.transfer import conversion, export, steps
 from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash.trash import Trash
 from steersman.types.core import Pod
@@ -335,11 +336,11 @@ def _send_volume(peer: _BlockingPeer, volume: PersistentVolume, path: Path, sour
 def _send_docker_volume(peer: _BlockingPeer, find_unused: Callable[[], Path]) -> None:
     """Nothing keeps Docker from starting a container meanwhile, so the archive ends only if the volume is as before."""
     directory = find_unused()
-    before = changes.fingerprint(directory)
-    peer.send(Frame(volumes_ready=pb.VolumesReady(total_bytes=tree_size(directory)[0], fingerprint=before.hex())))
+    before = lasting_fingerprint(directory)
+    peer.send(Frame(volumes_ready=pb.VolumesReady(total_bytes=tree_size(directory)[0], fingerprint=before)))
     with archives.packing(directory) as chunks:
         sha256 = _send_chunks(peer, chunks, lambda: None)
-    if changes.fingerprint(find_unused()) != before:
+    if lasting_fingerprint(find_unused()) != before:
         raise ConfigError(f"the files in {directory} changed during the copy: stop the program that writes to them")
     peer.send(Frame(volume_end=pb.VolumeEnd(sha256=sha256)))
 

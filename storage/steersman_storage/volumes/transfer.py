@@ -9,6 +9,7 @@ from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Genera
 from contextlib import aclosing, asynccontextmanager, closing, suppress
 from typing import Final, Protocol
 
+from steersman._causes import NODE_SIMULATED, has_cause
 from steersman._mergepatch import merge_patch
 from steersman._streamframes import FRAME_BYTES
 from steersman.client import AsyncClient
@@ -35,6 +36,10 @@ class NoDataError(VolumeError):
 
 class MomentLostError(VolumeError):
     """An export that `stops_writes` could not be read to its end as it was at one moment."""
+
+
+class SimulatedNodeError(VolumeError):
+    """The node belongs to a test cluster, and has no disk."""
 
 
 class Progress(Protocol):
@@ -127,6 +132,8 @@ class _Call:
         except ApiError as error:
             if error.reason == "Forbidden":
                 raise
+            if has_cause(error, NODE_SIMULATED):
+                raise SimulatedNodeError(f"{self._node}: {error.message}") from None
             kinds = {"AlreadyExists": DataExistsError, "Gone": NoDataError, "Expired": MomentLostError}
             raise kinds.get(error.reason, VolumeError)(f"{self._node}: {error.message}") from None
         if frame is None or frame.WhichOneof("frame") not in expected:

@@ -14,9 +14,9 @@ from io import BytesIO
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from steersman_cli.compose.conversion._binds import has_files
 from steersman_storage.volumes.transfer import CHUNK
 
-PLACEHOLDERS: Final = frozenset((".gitkeep", ".gitignore", ".keep"))  # they only make Git keep a directory
 MAX_HASHED_BYTES: Final = 16 << 20  # every `up` takes the fingerprint, so beyond this only names and sizes count
 
 
@@ -25,13 +25,6 @@ class Entry(NamedTuple):
 
     name: str
     status: os.stat_result
-
-
-def has_files(directory: Path) -> bool:
-    try:
-        return any(entry.name not in PLACEHOLDERS for entry in directory.iterdir())
-    except FileNotFoundError:
-        return False
 
 
 def listing(directory: Path) -> list[Entry]:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from steersman.document import Document, annotations_of
-from steersman_cli.compose.conversion import _claims, _drivers
+from steersman_cli.compose.conversion import _binds, _claims, _drivers
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.conversion.origins import NamedVolume, Origin, Site
 from steersman_cli.compose.loading.project import Project
@@ -48,7 +48,7 @@ class Needs:
 
     project: str
     namespace: str
-    directory: Path | None
+    directory: Path
     site: Site
     claims: tuple[Need, ...]
     new_services: tuple[str, ...]
@@ -80,7 +80,7 @@ def needs_of(
     return Needs(
         project=project.name,
         namespace=conversion.namespace,
-        directory=project.files[0].absolute().parent if project.files else None,
+        directory=_binds.directory_of(project),
         site=conversion.site,
         claims=tuple(claims),
         new_services=tuple(sorted(new_services)) if has_new_claim else (),

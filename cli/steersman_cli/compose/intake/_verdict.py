@@ -22,7 +22,7 @@ from steersman_cli.compose.conversion.origins import InPlace, NamedVolume
 from steersman_cli.compose.intake._needs import Need, Needs
 from steersman_common.images import reference
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes.hostdata import Copy, Directory, Findings, Survey, VolumeFacts, Writer
+from steersman_common.volumes.hostdata import Copy, Directory, Findings, NodeFacts, Survey, VolumeFacts, Writer
 
 
 @dataclass(slots=True)
@@ -98,8 +98,8 @@ class _Judge:
             self._refuse(f"a node cannot be asked whether its Docker has data of this project. {remedy}")
 
     def silent_nodes(self) -> None:
-        here = self._findings.nodes.get(self._needs.site.node or "")
-        on_this_node = here.volumes if here is not None else {}
+        here = self._findings.nodes.get(self._needs.site.node or "", NodeFacts())
+        on_this_node = [name for name, volume in here.volumes.items() if volume.has_files]
         undecided = [name for name in self._new_volumes if name not in on_this_node]
         # The Docker containers of a project whose volumes are here are not elsewhere.
         is_open = bool(undecided or (self._needs.new_services and not on_this_node))
@@ -119,9 +119,9 @@ class _Judge:
     def new_volume(self, need: Need, name: str) -> None:
         findings, namespace = self._findings, self._needs.namespace
         having = {node: facts.volumes[name] for node, facts in findings.nodes.items() if name in facts.volumes}
+        nodes = [node for node, volume in having.items() if volume.has_files] or list(having)
         # The copy of an earlier `up` shows which node's volume is this project's.
-        nodes = [node for node in having if findings.copy_of(node, name, namespace)]
-        nodes = nodes or [node for node, volume in having.items() if volume.has_files] or list(having)
+        nodes = [node for node in nodes if findings.copy_of(node, name, namespace)] or nodes
         if self._needs.site.node in nodes:
             nodes = [self._needs.site.node]
         for node in nodes:
@@ -197,15 +197,12 @@ class _Judge:
             return True
         if not need.is_new or writer.is_above or not writer.is_running:
             return False
-        directory = self._needs.directory
-        return writer.project is None or (
-            directory is not None and PurePosixPath(origin.path).is_relative_to(directory)
-        )
+        return writer.project is None or PurePosixPath(origin.path).is_relative_to(self._needs.directory)
 
     def _is_twin(self, writer: Writer, need: Need) -> bool:
         """Whether a container is the one that a service takes over from."""
         needs = self._needs
-        if writer.project == needs.project or (needs.directory and writer.project_directory == str(needs.directory)):
+        if writer.project == needs.project or writer.project_directory == str(needs.directory):
             return True
         if writer.image is None or writer.is_above:
             return False

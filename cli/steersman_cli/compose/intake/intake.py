@@ -10,6 +10,7 @@ from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
+from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.conversion.origins import LocalDirectory, NamedVolume
 from steersman_cli.compose.intake import _asking, _filling, _localfiles, _needs, _placing, _verdict
@@ -21,6 +22,7 @@ from steersman_common.notfound import ignoring, or_none
 from steersman_common.volumes import builder
 from steersman_common.volumes.hostdata import Copy, Findings, Survey
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
+from steersman_storage.volumes.transfer import SimulatedNodeError
 
 __all__ = ["Intake", "IntakeError"]
 
@@ -123,7 +125,7 @@ class Intake:
                 continue
             path = need.origin.path
             try:
-                fingerprint, has_files = _localfiles.fingerprint(path), _localfiles.has_files(path)
+                fingerprint, has_files = _localfiles.fingerprint(path), _binds.has_files(path)
             except OSError as error:
                 self._verdict.problems.append(
                     f"{path} cannot be copied to the cluster: {error.filename}: {error.strerror}. "
@@ -144,7 +146,7 @@ class Intake:
             if recorded is None or not isinstance(origin, LocalDirectory):
                 continue
             try:
-                has_changed = _localfiles.has_files(origin.path) and _localfiles.fingerprint(origin.path) != recorded
+                has_changed = _binds.has_files(origin.path) and _localfiles.fingerprint(origin.path) != recorded
             except OSError:
                 continue  # the claim does not need these files
             if has_changed:
@@ -184,6 +186,8 @@ class Intake:
                 f"nothing was changed ({error.message}). Ask an administrator to run the first `up`, or add `:ro` to a "
                 "directory that the services only read"
             ) from None
+        except SimulatedNodeError:
+            return []  # the containers of a test cluster read no files
         except VolumeError as error:
             raise IntakeError(f"the project's files cannot be copied, so nothing was changed: {error}") from None
         return fills
