@@ -9,12 +9,14 @@ Each service's definition is changed in up to three ways:
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from steersman.document import Document
 from steersman_cli.compose.conversion import _isolation, _privileges, _sharing
-from steersman_cli.compose.conversion.notes import Notes
+from steersman_cli.compose.conversion._claims import object_name
+from steersman_cli.compose.conversion.notes import Finding, Notes
+from steersman_cli.compose.loading.naming import CONTEXT_KEY
 from steersman_cli.compose.loading.project import Project
 
 
@@ -27,6 +29,27 @@ def effective(project: Project, sharing: Mapping[str, _sharing.Sharing], notes: 
         services[name] = _privileges.with_default_seccomp(_isolation.with_bridge_network(service))
     inactive = {name: _isolation.with_bridge_network(service) for name, service in project.inactive.items()}
     return replace(project, document=project.document | {"services": services}, inactive=inactive)
+
+
+def without_inherited(project: Project, findings: Collection[Finding]) -> list[Finding]:
+    """Leave out the findings about steps that only repeat one about their service."""
+    own = []
+    for finding in findings:
+        step = project.step(finding.path[1]) if finding.path[0] == "services" else None
+        if step is None or finding._replace(path=("services", step["service"], *finding.path[2:])) not in findings:
+            own.append(finding)
+    return own
+
+
+def lost_in_manifests(project: Project) -> list[Finding]:
+    """Return the keys that only the commands of `steer compose` carry out."""
+    findings = []
+    if isinstance(project.document.get(CONTEXT_KEY), str):
+        findings.append(Finding((CONTEXT_KEY,), "manifests name no cluster", ignored=True, unsafe=False))
+    for name in filter(project.is_step, project.services):
+        reason = f"the service does not wait for the Job {object_name(name)}: apply that first, and let it complete"
+        findings.append(Finding(("services", name), reason, ignored=False, unsafe=False))
+    return findings
 
 
 def _without_internal_ports(project: Project, service: Document, notes: Notes) -> Document:

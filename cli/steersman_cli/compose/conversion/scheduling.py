@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Mapping
 from typing import Final
 
 from steersman.document import Document
 from steersman_cli.compose.conversion._gpus import uses_gpus
 from steersman_cli.compose.conversion.notes import Notes
+from steersman_cli.compose.loading.project import OVERLAP_KEY
 from steersman_common.text.durations import parse_duration
 from steersman_common.wellknown import HOSTNAME, OS_LABEL
 
@@ -88,12 +90,54 @@ def _term(text: str, notes: Notes) -> Document | None:
         return None
     if not (label := _label(name, notes, "constraints")):
         return None
-    values = {"x86_64": "amd64", "aarch64": "arm64"}
+    values = value.split(",") if label == HOSTNAME else [value]  # `x-machines` may name several nodes
+    architectures = {"x86_64": "amd64", "aarch64": "arm64"}
     return {
         "key": label,
         "operator": "In" if operator == "==" else "NotIn",
-        "values": [values.get(value, value)],
+        "values": [architectures.get(each, each) for each in values],
     }
+
+
+def obstacle(
+    pod: Document, nodes: Mapping[str, Mapping[str, str]] | None, claim_nodes: Mapping[str, str]
+) -> str | None:
+    """Say why a pod can run on none of the nodes that it names. `nodes` has the labels of each node, if they are known."""
+    required = pod.get("affinity", {}).get("nodeAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution", {})
+    hostnames = {name: labels.get(HOSTNAME, name) for name, labels in (nodes or {}).items()}
+    claims = [
+        volume["persistentVolumeClaim"]["claimName"]
+        for volume in pod.get("volumes", ())
+        if "persistentVolumeClaim" in volume
+    ]
+    for rule in (rule for term in required.get("nodeSelectorTerms", ()) for rule in term.get("matchExpressions", ())):
+        if rule["key"] != HOSTNAME or rule["operator"] != "In":
+            continue
+        wanted = f"it must run on {' or '.join(rule['values'])}"
+        advice = "Change its `x-machines` or its placement constraint"
+        if hostnames and not any(name in hostnames.values() for name in rule["values"]):
+            return f"{wanted}, but the cluster's nodes are {', '.join(sorted(hostnames.values()))}. {advice}"
+        for claim in claims:
+            if (node := claim_nodes.get(claim)) and hostnames.get(node, node) not in rule["values"]:
+                return f"{wanted}, but its volume {claim} is on {node}. {advice}, or use `steer volume move`"
+    return None
+
+
+def allows_overlap(service: Document) -> bool:
+    """Whether a service's old and new container may write to its volumes at the same time."""
+    return bool(service.get(OVERLAP_KEY)) and _update_config(service)["order"] == "start-first"
+
+
+def has_overlap(workload: Document) -> bool:
+    """Whether an update starts a workload's new container before it stops the old one."""
+    strategy = workload["spec"].get("strategy") or workload["spec"].get("updateStrategy") or {}
+    return bool(strategy.get("rollingUpdate", {}).get("maxSurge"))
+
+
+def excludes_successor(pod: Document) -> bool:
+    """Whether a pod's spec has the rule of `protect_data`."""
+    rules = pod.get("affinity", {}).get("podAntiAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution", ())
+    return any(rule["topologyKey"] == OS_LABEL for rule in rules)
 
 
 def protect_data(service: Document, pod: Document, selector: Document, notes: Notes) -> None:
@@ -104,7 +148,10 @@ def protect_data(service: Document, pod: Document, selector: Document, notes: No
     """
     deploy = service.get("deploy") or {}
     if _update_config(service).get("order") == "start-first":
-        reason = "the old and the new container would write to the same volume, so the old one is stopped first"
+        reason = (
+            "the old and the new container would write to the same volume, so the old one is stopped first. "
+            f"If they can share it, add `{OVERLAP_KEY}: true`"
+        )
         notes.leave_out(reason, "deploy", "update_config", "order")
     if replicas(service) <= 1 and deploy.get("mode") != "global":
         # All nodes have the same value of this label, and in a lab they all see the same bind mounts.
@@ -124,7 +171,8 @@ def delay_stop(service: Document, pod: Document) -> None:
 
 
 def _update_config(service: Document) -> Document:
-    return (service.get("deploy") or {}).get("update_config") or {}
+    defaults = {"order": "start-first"} if service.get(OVERLAP_KEY) else {}
+    return defaults | ((service.get("deploy") or {}).get("update_config") or {})
 
 
 def failure_action(service: Document) -> str | None:
@@ -138,9 +186,11 @@ def monitor_s(service: Document) -> float:
     return parse_duration(_update_config(service).get("monitor") or DEFAULT_MONITOR, default_unit="s")
 
 
-def check_rollback(service: Document, notes: Notes) -> None:
-    """Warn about the keys for a failed update that have no effect."""
+def check_update(service: Document, notes: Notes) -> None:
+    """Warn about the keys for an update that have no effect."""
     path = ("deploy", "update_config")
+    if service.get(OVERLAP_KEY) and not allows_overlap(service):
+        notes.leave_out("`deploy.update_config.order` stops the old container first", OVERLAP_KEY)
     if failure_action(service) not in (None, ROLLBACK, CONTINUE):
         notes.leave_out("only `rollback` and `continue` are supported", *path, "failure_action")
     if _update_config(service).get("monitor") and failure_action(service) != ROLLBACK:
@@ -154,7 +204,7 @@ def overlap(service: Document, update_strategy: Document) -> Document:
 
 
 def strategy(service: Document, *, keeps_data: bool) -> Document:
-    """Choose a Deployment's update strategy. Old and new pods never write to a volume at the same time.
+    """Choose a Deployment's update strategy. The old pod of a service that `keeps_data` always stops first.
 
     As with Docker, a single container stops before its successor starts, unless `update_config` says otherwise.
     So does a container with GPUs, because its successor may need them.

@@ -8,12 +8,14 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 import yaml
 
 DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+CONTEXT_KEY: Final = "x-context"  # Uncloud's key for the project's cluster
 
 _NAME_VARIABLE: Final = "COMPOSE_PROJECT_NAME"
 # The variables that choose other files, which may have another name.
@@ -51,6 +53,15 @@ def literal_name(files: Sequence[Path], name: str, env_files: Sequence[Path]) ->
     except (_UnclearError, OSError, ValueError, yaml.YAMLError):
         return None
     return name if _VALID_NAME.fullmatch(name) else None
+
+
+def may_have_context(files: Sequence[Path]) -> bool:
+    """Whether a line of the project's files begins with CONTEXT_KEY."""
+    for file in files or default_files():
+        with suppress(_UnclearError, OSError, ValueError):
+            if re.search(rf"^[\"']?{CONTEXT_KEY}\b", _text_of(file), re.MULTILINE):
+                return True
+    return False
 
 
 def _from_files(files: Sequence[Path], env_files: Sequence[Path]) -> str:

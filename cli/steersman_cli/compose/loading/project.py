@@ -6,13 +6,13 @@ import graphlib
 import os
 import re
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
-from steersman_cli.compose.loading import _keytable, _limits, _runner, _sources, naming
+from steersman_cli.compose.loading import _derived, _keytable, _limits, _runner, _sources, _uncloud, naming
 from steersman_common.pods.containeroptions import NamespaceKind
 from steersman_common.text import terminal
 
@@ -22,8 +22,11 @@ RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
 # A service's keys for Uncloud: its host names, and its configuration for Caddy.
 PORTS_KEY: Final = "x-ports"
 CADDY_KEY: Final = "x-caddy"
+OVERLAP_KEY: Final = "x-overlap"
 
+_EXTENSION_KEYS: Final = (PORTS_KEY, CADDY_KEY, OVERLAP_KEY, _uncloud.MACHINES, _derived.PRE_DEPLOY)
 _UNRESOLVED_KEYS: Final = ("profiles", "env_file", "label_file")  # the resolved project loses what these say
+_SECTIONS: Final = ("services", "jobs")
 
 
 class ProjectError(Exception):
@@ -35,10 +38,11 @@ class Project:
     """A loaded Compose project.
 
     Attributes:
-        document: the output of `docker-compose config`.
+        document: the output of `docker-compose config`, in which jobs and steps have become services.
         files: the project's own files.
         inactive: the services whose profiles are not enabled.
         included: the files of `include` and `extends`.
+        written: the document with the jobs, steps and keys of Uncloud as the files have them.
     """
 
     name: str
@@ -46,6 +50,7 @@ class Project:
     files: tuple[Path, ...]
     inactive: dict[str, dict[str, Any]] = field(default_factory=dict)
     included: tuple[Path, ...] = ()
+    written: dict[str, Any] = field(default_factory=dict)
 
     @property
     def services(self) -> dict[str, dict[str, Any]]:
@@ -59,7 +64,41 @@ class Project:
 
     def line(self, *path: str) -> str:
         """A key's location, as `compose.yaml:12`; "" if no file has the key."""
-        return self._key_locator.locate(path)
+        return self._key_locator.locate(self.written_path(path))
+
+    def written_path(self, path: Sequence[str]) -> tuple[str, ...]:
+        """The path that a key of `document` has in the files."""
+        service = self._service(path[1]) if len(path) > 1 and path[0] == "services" else {}
+        if step := service.get(_derived.STEP):
+            return ("services", step["service"], step["key"], *path[2:])
+        return ("jobs", *path[1:]) if _derived.TRIGGERS in service else tuple(path)
+
+    def step(self, name: str) -> dict[str, Any] | None:
+        """If a service stands for a step, the `service` that it precedes, its `key` and its `timeout_s`."""
+        return self._service(name).get(_derived.STEP)
+
+    def is_step(self, name: str) -> bool:
+        return self.step(name) is not None
+
+    def steps(self, name: str) -> list[str]:
+        """The services that stand for a service's `x-pre_deploy` and `pre_start`, in the order in which they run."""
+        return self._steps_by_service.get(name, [])
+
+    def with_steps(self, names: Iterable[str]) -> tuple[str, ...]:
+        """These services, each after its steps."""
+        return tuple(dict.fromkeys(each for name in names for each in (*self.steps(name), name)))
+
+    @cached_property
+    def _steps_by_service(self) -> dict[str, list[str]]:
+        steps: dict[str, list[str]] = {}
+        for name in self.services:
+            if step := self.step(name):
+                steps.setdefault(step["service"], []).append(name)
+        return steps
+
+    def is_scheduled(self, name: str) -> bool:
+        """Whether a service stands for a job with a schedule."""
+        return _derived.is_scheduled(self._service(name))
 
     @cached_property
     def _key_locator(self) -> _sources.KeyLocator:
@@ -132,7 +171,6 @@ def load(
     compose = _runner.DockerCompose(files, env_files, name, stdin)
     try:
         project = _read(compose, profiles, services)
-        _limits.check_project(project.document)
         _fill_from_variables(project, compose)
     except (ValueError, _runner.ComposeError) as error:
         raise ProjectError(str(error)) from None
@@ -151,22 +189,58 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
         text = compose.unresolved_yaml()
         unresolved: dict[str, Any] = {}
         if any(key in text for key in _UNRESOLVED_KEYS):  # each run of docker-compose takes long
-            unresolved = compose.config(["*"], _runner.UNRESOLVED).get("services") or {}
-        document = compose.config(_enabled_profiles(profiles, named, unresolved), warn=True)
-        written = _runner.parsed(text).get("services") or {} if PORTS_KEY in text or CADDY_KEY in text else {}
-        extensions = {
-            str(name): {key: each[key] for key in (PORTS_KEY, CADDY_KEY) if key in each}
-            for name, each in written.items()
-        }
+            unresolved = _definitions(compose.config(["*"], _runner.UNRESOLVED))
+        profiles = _enabled_profiles(profiles, named, unresolved)
+        document = compose.config(profiles, warn=True)
     except _runner.ComposeError as error:
         _sources.check_syntax((*files, *included))  # our syntax errors are more helpful than docker-compose's
-        raise ProjectError(_with_unknown_key(str(error), (*reversed(files), *included))) from None
-    active = document.get("services") or {}
+        raise ProjectError(_reworded(str(error), (*reversed(files), *included))) from None
+    _limits.check_project(document)
+    active = _definitions(document)
     _check_env_files(unresolved[name] for name in active if name in unresolved)
-    for name, keys in extensions.items():
-        (active if name in active else unresolved)[name].update(keys)
     inactive = {name: service for name, service in unresolved.items() if name not in active}
-    return Project(document["name"], document, files, inactive, included)
+    if any(key in text for key in _EXTENSION_KEYS):
+        for name, definition in _definitions(_runner.parsed(text)).items():
+            keys: dict[str, Any] = {key: definition[key] for key in _EXTENSION_KEYS if key in definition}
+            (active if name in active else inactive)[name].update(keys)
+    project = Project(document["name"], document, files, inactive, included, written=document)
+    try:
+        project = _expanded(project, named, lambda services: compose.config_with(services, files, profiles))
+    except _uncloud.DefinitionError as error:
+        raise ProjectError(_at(project.line(*error.path), str(error))) from None
+    return _with_secret_values(project, text, compose)
+
+
+def _definitions(document: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return a project's services and jobs, by name."""
+    return {str(name): each for section in _SECTIONS for name, each in (document.get(section) or {}).items()}
+
+
+def _expanded(project: Project, named: Sequence[str], resolve: Callable[[dict[str, Any]], dict[str, Any]]) -> Project:
+    """Replace `x-machines`, jobs and steps. Raises DefinitionError and ComposeError."""
+    document = dict(project.document)
+    for section in document.keys() & _SECTIONS:
+        definitions = (document[section] or {}).items()
+        document[section] = {name: _uncloud.with_machines((section, name), each) for name, each in definitions}
+    for name, job in (document.get("jobs") or {}).items():
+        for key in job.keys() & _EXTENSION_KEYS:
+            raise _uncloud.DefinitionError(("jobs", name, key), "only a service can have this key")
+    for name, service in project.services.items():
+        if not isinstance(service.get(OVERLAP_KEY, False), bool):
+            raise _uncloud.DefinitionError(("services", name, OVERLAP_KEY), "it must be true or false")
+    document, inactive = _derived.expanded(document, project.inactive, named, resolve)
+    return replace(project, document=document, inactive=inactive)
+
+
+def _with_secret_values(project: Project, unresolved_yaml: str, compose: _runner.DockerCompose) -> Project:
+    """Resolve Uncloud's `secret://`. The document lacks the secrets that no service mounts. Raises ValueError."""
+    if not any(any(_uncloud.secret_references(service)) for service in project.services.values()):
+        return project
+    secrets = _runner.parsed(unresolved_yaml).get("secrets") or {}
+    names = [secret["environment"] for secret in secrets.values() if "environment" in secret]
+    variables = compose.variables(names, project.files)
+    services = {name: _uncloud.with_secret_values(each, secrets, variables) for name, each in project.services.items()}
+    return replace(project, document=project.document | {"services": services})
 
 
 def _enabled_profiles(profiles: Sequence[str], named: Sequence[str], services: dict[str, Any]) -> list[str]:
@@ -188,8 +262,12 @@ def _fill_from_variables(project: Project, compose: _runner.DockerCompose) -> No
             source["content"] = values[source["environment"]]
 
 
-def _with_unknown_key(message: str, files: Sequence[Path]) -> str:
-    """Reword docker-compose's message for a key that its schema does not have, and add the key's line."""
+def _reworded(message: str, files: Sequence[Path]) -> str:
+    """Reword docker-compose's message for a key that it does not know, and add the key's line."""
+    if secret := re.search(r"(?<!\S)secrets\.(\S+): one of file", message):
+        path = ("secrets", secret[1], _uncloud.COMMAND)
+        if location := _sources.KeyLocator(files).locate(path):
+            return f"{location}: {'.'.join(path)} is not supported: put the command's output into a variable or a file"
     unknown = re.search(r"(?<!\S)(\S+) false schema", message)
     if unknown is None:
         return message

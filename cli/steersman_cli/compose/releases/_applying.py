@@ -1,8 +1,8 @@
 """The one procedure that brings a project to a release, for `up` and for rollbacks. It adds first, and deletes last.
 
 1. Add the networks beside the old ones, and the names of new services.
-2. In dependency order, add each service's names and ports, and replace its workload.
-3. Wait for the services, and watch those on trial.
+2. In dependency order, run each service's steps, add its names and ports, and replace its workload.
+3. Wait for the services, and watch those on trial. Then schedule the jobs.
 4. Move hosts and published ports. The release has now succeeded.
 5. Delete the services and objects that the release lacks.
 
@@ -13,65 +13,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
 
-from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_cli.compose.releases import _workloads
-from steersman_cli.compose.releases._contents import Contents
-from steersman_cli.compose.releases._objects import Objects
-from steersman_cli.compose.releases._removal import Remover
+from steersman.errors import ApiError
+from steersman_cli.compose.conversion import scheduling
+from steersman_cli.compose.releases import _schedules, _steps, _workloads
+from steersman_cli.compose.releases._contents import Contents, Plan
 from steersman_cli.compose.releases._routing import Routing
+from steersman_cli.compose.releases._scope import Dependencies, Scope, Target
 from steersman_cli.compose.releases._states import POLL_S, Service
 from steersman_cli.compose.releases._trials import Trial
 from steersman_cli.compose.releases._waiting import COMPLETED, HEALTHY, STARTED, StartError, Waiter
 
-Dependencies = Mapping[str, Mapping[str, Document]]  # each service's `depends_on`
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Scope:
-    """Which services of a release a command acts on.
-
-    Attributes:
-        started: in dependency order. The following four are among these.
-        kept: they are started with the configuration that they have.
-        forced: they get new containers even if nothing has changed.
-        stopped: they get the release's configuration, but do not run.
-        on_trial: they must stay healthy for their `monitor` period.
-        awaited: they must become healthy, or complete.
-        routed: their names, ports and hosts become the release's.
-        leaving: they are removed.
-        order: replaces the release's dependencies for the first start. Exited containers then get a second one.
-        annotations: for the workloads. They are no part of the release.
-        is_first: the project has no earlier release, so each service is published as it starts, as with Docker.
-    """
-
-    started: Sequence[str] = ()
-    kept: Collection[str] = ()
-    forced: Collection[str] = ()
-    stopped: Collection[str] = ()
-    on_trial: Collection[str] = ()
-    awaited: Collection[str] = ()
-    routed: Collection[str] = ()
-    leaving: Collection[str] = ()
-    order: Dependencies | None = None
-    annotations: Mapping[str, str] = field(default_factory=dict)
-    is_first: bool = False
-    ignores_failed_dependencies: bool = False
-    quiet: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Target:
-    """A project in a cluster. `objects` must be loaded."""
-
-    client: AsyncClient
-    project: str
-    namespace: str
-    remover: Remover
-    objects: Objects
-    say: Callable[[str], None]
+__all__ = ["Application", "Dependencies", "Scope", "Target"]
 
 
 class Application:
@@ -88,6 +43,11 @@ class Application:
         self.trials: dict[str, Trial] = {}
         self._contents = contents
         self._scope = scope
+        self._target = target
+        self._steps = _steps.Steps(target, contents.services, scope.started, scope.forced, existing)
+        self._scheduled = [name for name in scope.started if contents.services[name].is_scheduled]
+        self._started = [name for name in scope.started if name not in (*self._scheduled, *self._steps.idle)]
+        self._recreated: list[str] = []  # the services that were replaced with another strategy than their own
         self._say = target.say
         self._remover = target.remover
         self._waiter = Waiter(target.remover, target.namespace, target.say)
@@ -100,20 +60,53 @@ class Application:
         await self._routing.add_networks(self._contents, self.existing)
 
     async def start(self, timeout_s: float) -> None:
-        """Start the services, and return when they have proved good."""
+        """Start the services, and schedule the jobs once the services have proved good."""
+        try:
+            await self._start_services(timeout_s)
+        except (StartError, ApiError) as error:
+            with suppress(StartError, ApiError):  # the first error says more
+                await self._resume_stopped(timeout_s)
+            if isinstance(error, StartError):
+                self._steps.check_timeout(error.service, self.existing)
+            raise
         scope, plans = self._scope, self._contents.services
-        dependencies = {name: plans[name].dependencies for name in scope.started}
-        conditions = {name: COMPLETED if plans[name].is_migration else HEALTHY for name in scope.awaited}
-        overlap_s = sum(_workloads.overlap_s(plans[name].workload) for name in scope.started)
-        for name in scope.started:
+        for name in self._recreated:  # this restores the strategy, and keeps the containers
+            await self._workloads.replace(
+                plans[name], self.existing.get(name), scope.annotations, force=False, keep=False, stopped=False
+            )
+        for name in self._scheduled:
+            await self._schedule(name)
+
+    async def _resume_stopped(self, timeout_s: float) -> None:
+        names = await self._steps.resume_stopped()
+        async with self._waiter.deadline(timeout_s):
+            for name in names:
+                while not self._waiter.meets(await self._remover.services(), name, STARTED):
+                    await asyncio.sleep(POLL_S)
+
+    async def _schedule(self, name: str) -> None:
+        scope, plan, old = self._scope, self._contents.services[name], self.existing.get(name)
+        if old is not None and name in scope.kept:
+            await self._remover.resume(old)
+            summary = "started"
+        else:
+            summary = await _schedules.write(self._target, plan, old, scope.annotations, stopped=name in scope.stopped)
+        if not scope.quiet:
+            self._say(f"job/{name} {summary}")
+
+    async def _start_services(self, timeout_s: float) -> None:
+        scope, plans, started = self._scope, self._contents.services, self._started
+        dependencies = {name: plans[name].dependencies for name in started}
+        awaited = [name for name in scope.awaited if name in started]
+        conditions = {name: COMPLETED if plans[name].is_migration else HEALTHY for name in awaited}
+        overlap_s = sum(_workloads.overlap_s(plans[name].workload) for name in started)
+        for name in started:
             if name not in self.existing:
                 await self._routing.add_names(plans[name])
-        async with self._waiter.deadline(timeout_s + overlap_s):
-            await self._in_order(scope.started, dependencies if scope.order is None else scope.order, self._start)
+        async with self._waiter.deadline(timeout_s + overlap_s + self._steps.timeouts_s()):
+            await self._in_order(started, dependencies if scope.order is None else scope.order, self._start)
             if scope.order is not None:
-                await self._in_order(
-                    [name for name in scope.started if not plans[name].is_job], dependencies, self._revive
-                )
+                await self._in_order([name for name in started if not plans[name].is_job], dependencies, self._revive)
             await self._until(lambda: self._all_meet(conditions))
         if not self.trials:
             return
@@ -132,7 +125,7 @@ class Application:
         if self._scope.leaving:
             async with self._waiter.deadline(timeout_s):
                 await self._remover.remove(self._scope.leaving, None)
-        awaited = self._scope.awaited if self._scope.order is None else self._scope.started
+        awaited = [name for name in self._started if name in self._scope.awaited or self._scope.order is not None]
         for name in await self._waiter.lingering(self.existing, awaited, timeout_s):
             self._say(f"Warning: an old container of service {name} has not stopped yet: see `steer compose ps --all`")
         await self._routing.delete_rest(self._contents, self._scope.routed, self.existing)
@@ -178,6 +171,8 @@ class Application:
         self, name: str, dependencies: Mapping[str, Document], selected: Collection[str], pending: Collection[str]
     ) -> bool:
         """Whether a service's dependencies are met. Raises StartError if a required one has failed."""
+        if name not in self._scope.stopped and _steps.blocking(name, self.existing):
+            return False
         for other, dependency in dependencies.items():
             if other in pending:
                 return False
@@ -188,6 +183,8 @@ class Application:
             except StartError as error:
                 if self._scope.ignores_failed_dependencies:
                     continue
+                if self._steps.is_due(other):
+                    raise
                 if dependency.get("required", True):
                     raise StartError(
                         f"a dependency of {name} failed: {error}", service=error.service, advice=error.advice
@@ -198,6 +195,8 @@ class Application:
     async def _start(self, name: str) -> bool:
         """Bring one service up to date. Returns whether its workload or its containers have changed."""
         scope, plan, old = self._scope, self._contents.services[name], self.existing.get(name)
+        if self._steps.is_due(name):
+            return await self._start_step(name)
         follows = any(each.get("restart") and other in self.renewed for other, each in plan.dependencies.items())
         if old is not None and self.renewed.intersection(plan.owners):
             await self._remover.halt(old, restarting=True)  # its container is in its owner's old namespaces
@@ -209,13 +208,14 @@ class Application:
             if name not in scope.kept:
                 await self._routing.add(plan, old, publishes=scope.is_first)
             outcome = await self._workloads.replace(
-                plan,
+                self._replaceable(name, plan, old),
                 old,
                 scope.annotations,
-                force=follows or name in scope.forced,
+                force=follows or name in scope.forced or name in self._steps.changed,
                 keep=name in scope.kept,
                 stopped=name in scope.stopped,
             )
+        await self._steps.close(name, self.existing)
         self._waiter.outdated |= outcome.outdated
         if outcome.is_renewed:
             self.renewed.add(name)
@@ -224,6 +224,26 @@ class Application:
         if not scope.quiet:
             self._say(f"service/{name} {outcome.summary}")
         return outcome.has_written
+
+    async def _start_step(self, name: str) -> bool:
+        if is_new := await self._steps.run(name, self._scope.annotations, self.existing):
+            self.renewed.add(name)
+        if not self._scope.quiet:
+            self._say(f"service/{name} {'started' if is_new else 'was started by an earlier command'}")
+        return True
+
+    def _replaceable(self, name: str, plan: Plan, old: Service | None) -> Plan:
+        """Stop an old container first if its anti-affinity would keep the new one pending for good."""
+        if old is None or old.kind != "deployments" or plan.workload["kind"] != "Deployment":
+            return plan
+        if name in self._scope.stopped or not scheduling.has_overlap(plan.workload):
+            return plan
+        pods = [each.pod.to_dict() for each in old.containers if not (each.is_leaving or each.pod.finished)]
+        if not any(scheduling.excludes_successor(pod["spec"]) for pod in pods):
+            return plan
+        self._say(f"service/{name}: the old container stops first this once, because it was started without overlap")
+        self._recreated.append(name)
+        return plan.with_spec(strategy={"type": "Recreate"})
 
     async def _revive(self, name: str) -> bool:
         """Replace the containers that have exited because a dependency was replaced after them."""

@@ -6,6 +6,7 @@ Configs, secrets and environments are immutable objects that the workloads only 
 from __future__ import annotations
 
 import copy
+import hashlib
 import zlib
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
@@ -15,9 +16,10 @@ import msgspec
 from steersman import selectors
 from steersman.document import Document
 from steersman.types.meta import LabelSelector
-from steersman_cli.compose.conversion import _imagevolumes, networking, scheduling
+from steersman_cli.compose.conversion import _imagevolumes, cronjobs, networking, scheduling
 from steersman_cli.compose.conversion._claims import PROJECT
 from steersman_cli.compose.conversion.convert import Conversion
+from steersman_cli.compose.loading._derived import PRE_START
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _pinning, _states
 from steersman_cli.compose.releases._waiting import COMPLETED
@@ -26,9 +28,16 @@ from steersman_common.pods.composereleases import Image
 from steersman_common.settings import STRICT_COMPOSE
 
 RECORDED: Final = "compose.steersman.io/recorded"  # annotation of a workload that has come from a release's record
+STEPS: Final = "compose.steersman.io/steps"  # annotation of a workload: the hash of its service's steps
+STEP_OF: Final = "compose.steersman.io/step-of"  # annotation of a step's Job: the service that it precedes
 MAX_BYTES: Final = 64 << 20  # of decompressed contents; a service takes a few KiB
 _GZIP: Final = 31  # zlib's `wbits` for the gzip format
-_WORKLOAD_KINDS: Final = (("apps/v1", "Deployment"), ("apps/v1", "DaemonSet"), ("batch/v1", "Job"))
+_WORKLOAD_KINDS: Final = (
+    ("apps/v1", "Deployment"),
+    ("apps/v1", "DaemonSet"),
+    ("batch/v1", "Job"),
+    ("batch/v1", cronjobs.KIND),
+)
 _POLICY_KIND: Final = ("networking.k8s.io/v1", "NetworkPolicy")
 _PART_KINDS: Final = (("v1", "Service"), _POLICY_KIND, ("networking.k8s.io/v1", "Ingress"))
 
@@ -42,6 +51,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         owners: the services whose namespaces it joins.
         is_built: the project builds its image.
         is_migration: it is meant to complete. Other Jobs may be servers with `restart: "no"`.
+        steps: the migrations that stand for its `x-pre_deploy` and `pre_start`, in order.
+        is_pre_start: it is a step of another service's `pre_start`.
     """
 
     workload: Document
@@ -52,10 +63,16 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_migration: bool = False
     failure_action: str | None = None
     monitor_s: float = 0
+    steps: list[str] = []
+    is_pre_start: bool = False
 
     @property
     def is_job(self) -> bool:
         return bool(self.workload["kind"] == "Job")
+
+    @property
+    def is_scheduled(self) -> bool:
+        return bool(self.workload["kind"] == cronjobs.KIND)
 
     @property
     def rolls_back(self) -> bool:
@@ -83,8 +100,10 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return has_image and has_hash and service.workload["kind"] == self.workload["kind"]
 
     def with_template(self, template: Document) -> Plan:
-        workload = self.workload | {"spec": self.workload["spec"] | {"template": template}}
-        return msgspec.structs.replace(self, workload=workload)
+        return self.with_spec(template=template)
+
+    def with_spec(self, **fields: Document) -> Plan:
+        return msgspec.structs.replace(self, workload=self.workload | {"spec": self.workload["spec"] | fields})
 
 
 class Contents(msgspec.Struct, frozen=True, kw_only=True):
@@ -130,6 +149,11 @@ def of_conversion(conversion: Conversion, project: Project, names: Collection[st
         *parts, workload = conversion.services[name]
         image_volumes = conversion.image_volumes.get(name)
         annotations = {} if image_volumes is None else {_imagevolumes.RECORD: _imagevolumes.record(image_volumes)}
+        if steps := project.steps(name):
+            hashes = [_states.config_hash(conversion.services[step][-1]) for step in steps]
+            annotations[STEPS] = hashlib.sha256(msgspec.json.encode(hashes)).hexdigest()[:16]
+        if step := project.step(name):
+            annotations[STEP_OF] = step["service"]
         services[name] = plan_of(project, name, annotated(workload, annotations), parts)
     return Contents(
         services=services,
@@ -157,6 +181,8 @@ def plan_of(project: Project, name: str, workload: Document, parts: list[Documen
         is_migration=name in migrations(project),
         failure_action=scheduling.failure_action(definition),
         monitor_s=scheduling.monitor_s(definition),
+        steps=project.steps(name),
+        is_pre_start=(project.step(name) or {}).get("key") == PRE_START,
     )
 
 

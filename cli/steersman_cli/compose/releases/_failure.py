@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from steersman.errors import ApiError
 from steersman_cli.compose.conversion._claims import object_name
-from steersman_cli.compose.releases import _rollback, _takeover, _trials
+from steersman_cli.compose.releases import _rollback, _steps, _takeover, _trials
 from steersman_cli.compose.releases._applying import Application, Scope
 from steersman_cli.compose.releases._records import Record
 from steersman_cli.compose.releases._releasing import Releaser, images_of, problem_of
@@ -36,7 +36,7 @@ async def handle(
     not_undone = []
     try:
         existing = await target.remover.services()
-        if is_automatic:
+        if is_automatic or blamed in _steps.of_services(plans, existing):
             for name in existing.keys() & ([blamed] if blamed else application.trials):
                 await _trials.print_log(target.client, existing[name], target.say)
         if destination is None:

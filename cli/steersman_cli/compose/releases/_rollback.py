@@ -1,6 +1,6 @@
 """Takes a project back to an earlier release, after a failed `up` or for `compose rollback`.
 
-A rollback runs no Job, and changes no claim. It spares the services that say `failure_action: continue`. It also
+A rollback runs no migration or step, and changes no claim. It spares the services that say `failure_action: continue`. It also
 spares those with a writable volume whose pulled image has changed, unless they say `rollback`: the old program of an
 upgraded database would meet migrated data.
 """
@@ -14,7 +14,7 @@ import msgspec
 
 from steersman.types.meta import ObjectMeta
 from steersman_cli import sleeping
-from steersman_cli.compose.conversion import scheduling
+from steersman_cli.compose.conversion import cronjobs, scheduling
 from steersman_cli.compose.conversion._services import written_volumes
 from steersman_cli.compose.releases import (
     _checks,
@@ -155,7 +155,9 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
     lines = []
     for name in started:
         state = "is stopped, with" if name in scope.stopped else "is back at"
-        lines.append(f"Service {name} {state} release {source.number}")
+        lines.append(
+            f"{'Job' if runnable.services[name].is_scheduled else 'Service'} {name} {state} release {source.number}"
+        )
     lines += [f"Service {name} was not rolled back, because {reason}" for name, reason in spared.items()]
     if spared:
         lines.append(f"To take back every service, run `{command(target, '--all', str(source.number))}`")
@@ -233,7 +235,7 @@ def _differs(plan: Plan, service: Service | None, *, is_stopped: bool) -> bool:
         return True
     if is_stopped or service.is_stopped:
         return is_stopped != bool(service.is_stopped)
-    applied = _ownership.applied(service.workload).get("spec", {})
+    applied = cronjobs.flat(_ownership.applied(service.workload)).get("spec", {})
     return applied | {"template": None} != plan.workload["spec"] | {"template": None}
 
 

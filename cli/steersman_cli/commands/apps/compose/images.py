@@ -10,7 +10,7 @@ import click
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
 from steersman_cli.compose.conversion import _keys, _platforms
-from steersman_cli.compose.releases import _images, _namespace, builds
+from steersman_cli.compose.releases import _images, _namespace, _pinning, builds
 from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.images import copying, targets
 from steersman_cli.images.buildah import BuildError
@@ -93,12 +93,14 @@ def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pul
 def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
     """Copy the images of these services into the namespace, except those that it builds. Returns their names."""
     images: dict[str, list[Platform]] = {}
+    built = _pinning.built_images(invocation.project)
     with _images.registry_of(invocation.cluster) as registry:
         choose = cache(lambda *stated: targets.choose(stated, registry, say))
         for name in services:
             service = invocation.project.services[name]
-            if "build" in service or service.get("pull_policy") == "never":
-                say(f"service/{name} skipped: its image is {'built here' if 'build' in service else 'never pulled'}")
+            is_built = "build" in service or service["image"] in built
+            if is_built or service.get("pull_policy") == "never":
+                say(f"service/{name} skipped: its image is {'built here' if is_built else 'never pulled'}")
             else:
                 platforms = choose(*_platforms.to_run(service))
                 images[service["image"]] = list(dict.fromkeys((*images.get(service["image"], ()), *platforms)))

@@ -19,6 +19,7 @@ from steersman._client.reads import Reads
 from steersman.errors import ApiError
 from steersman_cli.compose.conversion._claims import PROJECT, object_name
 from steersman_cli.compose.loading import naming
+from steersman_cli.compose.loading.naming import CONTEXT_KEY
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._advice import compose_command
 from steersman_cli.framework.session import R, Session
@@ -41,13 +42,13 @@ class Selection:
     named: tuple[str, ...] = ()
 
     def select(self, services: Sequence[str]) -> tuple[str, ...]:
-        """Return the named services of the Compose file, or all enabled services.
+        """Return the named services of the Compose file with their steps, or all enabled services.
 
         Call this before reading `project`, because naming a service enables it.
         """
         self.named = tuple(services)
         _check_known(services, self.project.all_services)
-        return self.named or tuple(self.project.services)
+        return self.project.with_steps(self.named) or tuple(self.project.services)
 
     def check_services(self, services: Sequence[str], existing: Collection[str]) -> None:
         """Raise click.ClickException for a service that is neither among the `existing` ones nor in the Compose file."""
@@ -82,6 +83,7 @@ class Selection:
 
         A user without a role there gets the context's namespace if the project is already in it, and otherwise an error.
         """
+        self._check_context()
         if self.session.explicit_namespace:
             return self.session.namespace
         usual = object_name(self.project_name)
@@ -92,6 +94,21 @@ class Selection:
             return self.session.read(lambda client: self._usual_or_own(client, usual, own))
         except (configuration.ConfigError, ApiError):  # the command itself reports these
             return usual
+
+    def _check_context(self) -> None:
+        """Refuse to act on another cluster than Uncloud's `x-context` names, unless the command line chooses it."""
+        is_loaded = "project" in vars(self)
+        if self.session.cluster or not (is_loaded or (not self.name and naming.may_have_context(self.files))):
+            return
+        wanted = self.project.document.get(CONTEXT_KEY)
+        if not wanted or not isinstance(wanted, str):  # as for Uncloud, a mapping is only a place for YAML anchors
+            return
+        current = configuration.load(self.session.config).name
+        if current != wanted:
+            raise click.ClickException(
+                f"{self.project.line(CONTEXT_KEY)}: {CONTEXT_KEY} names the cluster {wanted}, but the current one is "
+                f"{current}. Choose one with `{shell_command('steer --cluster {} compose', wanted)}`, or change the key"
+            )
 
     async def _usual_or_own(self, client: Reads, usual: str, own: str) -> str:
         with ignoring("Forbidden"):
