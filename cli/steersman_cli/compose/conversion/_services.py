@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -21,6 +22,7 @@ from steersman_cli.compose.conversion import (
     _pods,
     _sharing,
     _targetports,
+    cronjobs,
     networking,
     scheduling,
 )
@@ -92,7 +94,11 @@ class ServiceConverter:
         """Return the Services, policies and Ingresses of a service, and its workload last."""
         service = self.project.services[name]
         networking.check_service(service, notes, local=self.local)
-        scheduling.check_rollback(service, notes)
+        scheduling.check_update(service, notes)
+        if self._is_unnamed(name):
+            for key in service.keys() & {"ports"}:
+                notes.leave_out("a scheduled job cannot publish ports", key, unsafe=True)
+            return (self._workload(name, self._pod_template(name, storage, sharing, [], notes), notes),)
         ports = published_ports(
             name,
             service,
@@ -107,7 +113,7 @@ class ServiceConverter:
         container_ports = []
         if service.get("network_mode") != "host":  # there, a container's port would reserve the node's
             container_ports = _targetports.name_targets(name, [*ports, *hosts], self.hosts.get(name, []))
-        workload = self._workload(name, self._pod_template(name, storage, sharing, container_ports, notes))
+        workload = self._workload(name, self._pod_template(name, storage, sharing, container_ports, notes), notes)
         if ports and workload["spec"].get("strategy", {}).get("type") != "RollingUpdate":
             ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
         if "network" in sharing.joins:  # as with Docker, it is reached by the name of the network's owner
@@ -119,6 +125,10 @@ class ServiceConverter:
         return (*names, *ports, *hosts, workload)
 
     # --- names ---
+
+    def _is_unnamed(self, name: str) -> bool:
+        """Whether nothing connects to a service's containers."""
+        return self.project.is_step(name) or self.project.is_scheduled(name)
 
     def _headless_services(self, name: str) -> list[Document]:
         """A Service for each name that only this service has. The first lists the other names as its DNS aliases."""
@@ -149,7 +159,8 @@ class ServiceConverter:
         """How many services have each name or alias."""
         counts = Counter[str]()
         for name, service in self.project.all_services.items():
-            counts.update(networking.names(name, service, self._links.get(name, ())))
+            if not self._is_unnamed(name):
+                counts.update(networking.names(name, service, self._links.get(name, ())))
         return counts
 
     # --- pods ---
@@ -182,7 +193,7 @@ class ServiceConverter:
         metadata["labels"] |= _isolation.shared_labels(project.document, service.get("networks") or ())
         template = {"metadata": metadata, "spec": spec}
         _sharing.colocate(template, project, sharing)
-        if written_volumes(template):
+        if _keeps_data(service, template):
             scheduling.protect_data(service, spec, selector, notes)
         elif not self._is_job(name):
             scheduling.delay_stop(service, spec)
@@ -227,15 +238,21 @@ class ServiceConverter:
                     awaited.add(name)
         return awaited
 
-    def _workload(self, name: str, template: Document) -> Document:
+    def _workload(self, name: str, template: Document, notes: Notes) -> Document:
         service = self.project.services[name]
         selector = {"matchLabels": _selector(self.project, name)}
+        if self.project.is_scheduled(name):
+            spec = cronjobs.spec(service["triggers"], template, notes)
+            return self.labelled("batch/v1", cronjobs.KIND, object_name(name)) | {"spec": spec}
         if self._is_job(name):
-            return self.labelled("batch/v1", "Job", object_name(name)) | {"spec": _job_spec(service, template)}
+            spec = _job_spec(service, template)
+            if timeout_s := (self.project.step(name) or {}).get("timeout_s"):
+                spec["activeDeadlineSeconds"] = math.ceil(timeout_s)
+            return self.labelled("batch/v1", "Job", object_name(name)) | {"spec": spec}
         if (service.get("deploy") or {}).get("mode") == "global":
             daemon_set = self.labelled("apps/v1", "DaemonSet", object_name(name))
             daemon_set["spec"] = {"selector": selector, "template": template}
-            strategy = scheduling.strategy(service, keeps_data=bool(written_volumes(template)))
+            strategy = scheduling.strategy(service, keeps_data=_keeps_data(service, template))
             # On the host's network, the old container has the ports that the new one needs.
             if strategy.get("rollingUpdate", {}).get("maxSurge") and not template["spec"].get("hostNetwork"):
                 daemon_set["spec"] |= {"updateStrategy": strategy, **scheduling.overlap(service, strategy)}
@@ -245,7 +262,7 @@ class ServiceConverter:
         deployment["spec"] = {
             "replicas": scheduling.replicas(service),
             "selector": selector,
-            "strategy": scheduling.strategy(service, keeps_data=bool(written_volumes(template))),
+            "strategy": scheduling.strategy(service, keeps_data=_keeps_data(service, template)),
             "template": template,
         }
         if overlap := scheduling.overlap(service, deployment["spec"]["strategy"]):
@@ -265,6 +282,11 @@ def _job_spec(service: Document, template: Document) -> Document:
         backoff_limit = 0
     replicas = scheduling.replicas(service)
     return {"backoffLimit": backoff_limit, "completions": replicas, "parallelism": replicas, "template": template}
+
+
+def _keeps_data(service: Document, template: Document) -> bool:
+    """Whether a service writes to a volume that its old and its new container must not share."""
+    return bool(written_volumes(template)) and not scheduling.allows_overlap(service)
 
 
 def written_volumes(template: Document) -> set[str]:

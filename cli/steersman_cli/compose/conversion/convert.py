@@ -3,8 +3,10 @@
 | Compose | Kubernetes |
 |---|---|
 | service | Deployment; a Job when it runs once; a DaemonSet with `mode: global` |
-| its name, its aliases | headless Services, with an annotation for names that no Service can have |
-| its address | a ClusterIP Service, which Steersman's nodes forward on all ports |
+| a step of `pre_start` or `x-pre_deploy` | a Job |
+| a job with a schedule | a CronJob |
+| a service's name and aliases | headless Services, with an annotation for names that no Service can have |
+| a service's address | a ClusterIP Service, which Steersman's nodes forward on all ports |
 | published ports | a Service of type LoadBalancer |
 | `x-ports` | a Service of the ready pods, and an Ingress for each host |
 | named volume, config, secret | PersistentVolumeClaim, ConfigMap, Secret |
@@ -38,7 +40,9 @@ from steersman_cli.compose.conversion import (
     _keys,
     _sharing,
     _templates,
+    cronjobs,
     networking,
+    scheduling,
 )
 from steersman_cli.compose.conversion._claims import PROJECT, object_name
 from steersman_cli.compose.conversion._services import ServiceConverter
@@ -90,7 +94,7 @@ class Conversion:
     @property
     def documents(self) -> list[Document]:
         """All objects, in the order in which they can be applied."""
-        return [*self.shared, *(document for name in self.order for document in self.services[name])]
+        return [*self.shared, *(cronjobs.nested(document) for name in self.order for document in self.services[name])]
 
 
 def convert(
@@ -167,7 +171,10 @@ def convert(
 
     for part in (*notes.values(), *storage.notes, *_network_notes(project)):
         findings += part.findings
-    findings = list(dict.fromkeys(findings))
+    findings = _definitions.without_inherited(project, dict.fromkeys(findings))
+    for name, (*_, workload) in services.items():
+        if obstacle := scheduling.obstacle(workload["spec"]["template"]["spec"], site.nodes, claims or {}):
+            obstacles.setdefault(name, obstacle)
     return Conversion(
         namespace=namespace,
         shared=(*storage.objects, *policies),

@@ -48,7 +48,7 @@ KEYS: Final[dict[str, Rule]] = {
     "include.env_file": IMPLEMENTED,
     "include.path": IMPLEMENTED,
     "include.project_directory": IMPLEMENTED,
-    "jobs": _refused('jobs are not run: use a service with `restart: "no"`, or a CronJob'),
+    "jobs": IMPLEMENTED,
     "models": _harmless("Docker Model Runner is not available"),
     "models.*.context_size": INERT,
     "models.*.model": INERT,
@@ -156,9 +156,7 @@ KEYS: Final[dict[str, Rule]] = {
     "services.*.post_start.privileged": BY_VALUE,
     "services.*.post_start.user": BY_VALUE,
     "services.*.post_start.working_dir": IMPLEMENTED,
-    "services.*.pre_start": _refused(
-        "these steps are not run: use a service that this one awaits with `service_completed_successfully`"
-    ),
+    "services.*.pre_start": IMPLEMENTED,
     "services.*.pre_stop": IMPLEMENTED,
     "services.*.pre_stop.command": IMPLEMENTED,
     "services.*.pre_stop.environment": IMPLEMENTED,
@@ -169,6 +167,15 @@ KEYS: Final[dict[str, Rule]] = {
     "services.*.scale": IMPLEMENTED,
     "services.*.stop_grace_period": IMPLEMENTED,
     "services.*.stop_signal": BY_VALUE,
+    # Steps and jobs. `_derived` turns them into services, so their other keys are those of a service.
+    "services.*.per_replica": _refused("as with Docker, a step can only run once for the whole service"),
+    "services.*.triggers": IMPLEMENTED,
+    "services.*.triggers.manual": IMPLEMENTED,
+    "services.*.triggers.schedule": BY_VALUE,
+    "services.*.triggers.schedule.concurrency": BY_VALUE,
+    "services.*.triggers.schedule.cron": IMPLEMENTED,
+    "services.*.triggers.schedule.missed_fires": IMPLEMENTED,
+    "services.*.triggers.schedule.timezone": IMPLEMENTED,
     # A service's privileges and namespaces
     "services.*.cap_add": IMPLEMENTED,
     "services.*.cap_drop": IMPLEMENTED,

@@ -15,7 +15,7 @@ from typing import Final
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.document import Document
-from steersman_cli.compose.conversion import _binds, _imagevolumes, _pods
+from steersman_cli.compose.conversion import _binds, _imagevolumes, _pods, cronjobs
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _contents, _overlap, _ownership, _pinning, _states, _unsaved
@@ -33,7 +33,15 @@ from steersman_common.pods import compose
 from steersman_common.wellknown import RESTARTED_AT
 
 EXPIRY_TIMEOUT_S: Final = 10.0  # a controller keeps a revision as long as a pod has it
-_SPEC_FIELDS: Final = ("replicas", "selector", "strategy", "updateStrategy", "minReadySeconds", "template")
+_SPEC_FIELDS: Final = (
+    "replicas",
+    "selector",
+    "strategy",
+    "updateStrategy",
+    "minReadySeconds",
+    "template",
+    *cronjobs.FIELDS,
+)
 _ANNOTATIONS: Final = (_binds.DATA_IN_CLAIMS, _imagevolumes.RECORD)
 
 

@@ -28,7 +28,9 @@ from steersman_cli.compose.releases import (
     _removal,
     _replacements,
     _rollback,
+    _schedules,
     _states,
+    _steps,
     _takeover,
     _unsaved,
 )
@@ -82,18 +84,22 @@ class Up:
         self._project = project
         self._options = options
         self._existing = existing
-        self._named = wanted or conversion.order
+        self._named = project.with_steps(wanted) or conversion.order
         self._order = [
             name for name in project.with_dependencies(self._named) if name in self._named or not options.no_deps
         ]
-        self._started = [name for name in self._order if not (options.only_dependencies and name in self._named)]
         self._unrecorded = _takeover.unrecorded(existing)
         # `run` takes no project over, because that would replace all its containers.
         self._keeps = options.no_recreate or (options.only_dependencies and bool(self._unrecorded))
+        started = [name for name in self._order if not (options.only_dependencies and name in self._named)]
+        unneeded = {step for name in existing if self._keeps for step in project.steps(name)}
+        self._started = [name for name in started if name not in unneeded]
         self._kept = [name for name in self._started if self._keeps and name in existing]
         self._released = [name for name in self._started if name not in self._kept]
-        self._orphans = sorted(existing.keys() - project.all_services.keys())
-        self._leaving = self._orphans if options.remove_orphans else []
+        gone = existing.keys() - project.all_services.keys()
+        dropped_steps = gone.intersection(_steps.of_services(self._released, existing))
+        self._orphans = sorted(gone - set(_steps.of_services(project.all_services, existing)))
+        self._leaving = sorted(gone if options.remove_orphans else dropped_steps)
         self._intake = Intake(self._target.client, project, conversion, self._target.say)
 
     async def run(self, timeout_s: float) -> None:
@@ -101,7 +107,10 @@ class Up:
         await self._check()
         taken_over = await self._announce_takeover()
         await self._add_storage()
-        if self._orphans and not self._leaving:
+        await _schedules.check(
+            self._target, [self._conversion.services[name][-1] for name in self._released], self._existing
+        )
+        if self._orphans and not self._options.remove_orphans:
             self._target.say(
                 f"Warning: found orphan services that are no longer in the file: {', '.join(self._orphans)}. "
                 "Remove them with --remove-orphans"
@@ -121,6 +130,8 @@ class Up:
         target, conversion, options, existing = self._target, self._conversion, self._options, self._existing
         if problem := _sharing.missing_owner(self._project, self._order, _states.not_stopped(existing)):
             raise StartError(problem)
+        if options.only_dependencies:
+            _schedules.check_run(self._project, self._named)
         renewed = self._named if options.renew_anonymous_volumes else ()
         forced = {*(self._named if options.force_recreate else renewed), *self._unrecorded}
         names = _replacements.replaced(
@@ -278,7 +289,7 @@ class Up:
         """Write the release as pending, unless it is the current one, and runs."""
         current, existing = self._history.current, self._existing
         if current is not None and not self._history.unfinished and contents.is_same(current.contents):
-            plans = {name: contents.services[name] for name in self._released}
+            plans = {name: contents.services[name] for name in self._released if not self._project.is_step(name)}
             is_running = all(name in existing and plan.is_run_by(existing[name]) for name, plan in plans.items())
             if is_running and not set(self._unrecorded).intersection(plans):
                 return None

@@ -37,7 +37,8 @@ def specified():
             if isinstance(value, dict):
                 yield from keys(value, f"{prefix}*.")
 
-    return set(keys(schema, ""))
+    # Jobs and steps become services.
+    return {re.sub(r"^(jobs\.\*|services\.\*\.pre_start)\.", "services.*.", key) for key in keys(schema, "")}
 
 
 def test_every_key_of_the_schema_is_classified(specified):

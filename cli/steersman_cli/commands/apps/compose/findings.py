@@ -66,7 +66,9 @@ def _remedies(findings: Iterable[Finding]) -> list[str]:
 def _lines(project: Project, findings: Iterable[Finding]) -> list[str]:
     """Describe the findings in the order of their files' lines."""
     located = [(project.line(*finding.path), finding) for finding in findings]
-    return [_line(location, finding) for location, finding in sorted(located, key=lambda pair: _position(pair[0]))]
+    return [
+        _line(project, location, finding) for location, finding in sorted(located, key=lambda pair: _position(pair[0]))
+    ]
 
 
 def _position(location: str) -> tuple[str, int]:
@@ -74,6 +76,6 @@ def _position(location: str) -> tuple[str, int]:
     return file, int(number or 0)
 
 
-def _line(location: str, finding: Finding) -> str:
+def _line(project: Project, location: str, finding: Finding) -> str:
     verdict = " has no effect" if finding.ignored else ""
-    return f"{location + ': ' if location else ''}{'.'.join(finding.path)}{verdict}: {finding.reason}"
+    return f"{location + ': ' if location else ''}{'.'.join(project.written_path(finding.path))}{verdict}: {finding.reason}"

@@ -11,6 +11,7 @@ from steersman_cli.commands.apps.compose.invocation import Invocation, converted
 from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion.origins import LocalDirectory
+from steersman_cli.compose.conversion._definitions import lost_in_manifests
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
 from steersman_cli.framework.yamltext import yaml_text
 
@@ -30,14 +31,15 @@ def config(invocation: Invocation, quiet: bool, only_services: bool, output: str
     project = invocation.project
     if quiet:
         return
+    services = list(project.written.get("services") or ())
     if output == "json" or (output == "yaml" and only_services):
-        print_data(output, list(project.services) if only_services else project.document)
+        print_data(output, services if only_services else project.written)
     elif only_services:
-        for name in project.services:
+        for name in services:
             print_line(name)
     else:
         # Escape $, so that the output is a valid Compose file.
-        click.echo(yaml_text(project.document).replace("$", "$$"), nl=False)
+        click.echo(yaml_text(project.written).replace("$", "$$"), nl=False)
 
 
 @click.command()
@@ -63,7 +65,7 @@ def convert(invocation: Invocation, target: str | None, output: str) -> None:
     namespace = invocation.session.namespace or object_name(project.name)  # connecting would set the cluster's default
     local = target == "lab" or (target is None and _is_lab(invocation))
     conversion = converted(project, local=local, namespace=namespace, publish=True)
-    findings.warn(project, conversion.findings)
+    findings.warn(project, [*conversion.findings, *lost_in_manifests(project)])
     print_warnings([f"service {name} cannot start: {why}" for name, why in conversion.obstacles.items()])
     print_warnings(["the images were not read: mount a volume at each VOLUME whose data must outlive its container"])
     for claim, origin in conversion.origins.items():
