@@ -32,7 +32,7 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
-from steersman_common.volumes import local
+from steersman_common.volumes import inplace, local
 from steersman_common.volumes.copies import competing_copies
 from steersman_common.volumes.data import HELD, awaits_acceptance, is_provisioned
 from steersman_common.volumes.lineage import LINEAGE
@@ -78,15 +78,15 @@ async def hold_claims(client: AsyncClient, store: Store) -> None:
     claims = [claim for claim in (await client.list(CLAIMS)).items if claim["spec"].get("volumeName", "") in on_nodes]
     claims = [claim for claim in claims if not awaits_acceptance(claim)]
     await asyncio.gather(*(_annotate(store, CLAIMS, claim, HELD, SEARCHING, always=True) for claim in claims))
-    # A shared volume may have been overwritten since, which no agent would report.
-    shared = [volume for volume in volumes if not _is_on_node(volume)]
+    # A shared volume or a directory in place may have been overwritten since, which no agent would report.
+    shared = [volume for volume in volumes if not _is_on_node(volume) or inplace.is_in_place(volume)]
     await asyncio.gather(*(_annotate(store, VOLUMES, volume, LINEAGE, "", always=True) for volume in shared))
     value = msgspec.json.encode(msgspec.structs.replace(origin, is_new=False))
     await store.commit([Txn((Put(rebase.ORIGIN, value),), Cause(0, rebase.ACTOR))])
 
 
 def _is_on_node(volume: Document) -> bool:
-    return is_provisioned(volume) and "local" in volume["spec"]
+    return inplace.is_in_place(volume) or (is_provisioned(volume) and "local" in volume["spec"])
 
 
 async def _annotate(

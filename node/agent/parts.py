@@ -79,7 +79,7 @@ from node.volumes.failover.sender import Sender
 from node.volumes.files import seenmounts
 from node.volumes.labpaths.labdisk import LabDisk
 from node.volumes.pods.volumes import PROVISIONED_RECORDS, Volumes
-from node.volumes.records import pathusers
+from node.volumes.records import pathusers, userdirectories
 from node.volumes.records.inventory import unreadable_directories, volumes_on_disk
 from node.volumes.records.lineage import Stage
 from node.volumes.records.provisioned import path_of
@@ -454,6 +454,9 @@ class Parts:
             btrfs_obstacle=layouts.BtrfsImage.unsupported_reason,
             margins=self.margins.report,
             hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values()), self.volumes.lab.find),
+            in_place=lambda: userdirectories.presence(
+                list(self.assignments.volumes.values()), self.volumes.notes, self.volumes.lab.find
+            ),
             unreadable=partial(unreadable_directories, self.volumes.notes),
         )
         self.pages = Pages(self.metrics, reader, sources)
@@ -467,6 +470,7 @@ class Parts:
             self.trash,
             self.room,
             host_data.volume_directory,
+            self.volumes.lab.find,
         )
         inspections = InspectionServer(
             self.workers.find,

@@ -72,6 +72,7 @@ class PageSources:
         btrfs_obstacle: why the node cannot keep replicated volumes. It may run a program.
         margins: by replicated volume, whether a full disk could lose its writes. It may wait for a disk.
         hand_made: the names of the hand-made volumes that have data on the node's disks. It may wait for a disk.
+        in_place: by volume, whether its directory in place exists. It may wait for a disk.
         readiness: what the agent knows about its node's health.
     """
 
@@ -91,6 +92,7 @@ class PageSources:
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
     unreadable: Callable[[Sequence[str]], Mapping[str, str]] = lambda _parents: {}
     hand_made: Callable[[], Sequence[str]] = tuple
+    in_place: Callable[[], Mapping[str, bool]] = dict
     spare: Callable[[str], Mapping[str, int]] | None = None
     readiness: Callable[[], msgspec.Struct] | None = None
 
@@ -130,10 +132,17 @@ class Pages:
                     volumes = await in_thread(sources.stored, parents)
                     unreadable = await in_thread(sources.unreadable, parents)
                     hand_made = await in_thread(sources.hand_made)
+                    in_place = await in_thread(sources.in_place)
                     copies = await in_thread(sources.failover_copies)
                 except OSError as error:
                     return Response(503, PLAIN, f"{error}\n".encode())
-                disks = {"volumes": volumes, "unreadable": unreadable, "handMade": hand_made, "failoverCopies": copies}
+                disks = {
+                    "volumes": volumes,
+                    "unreadable": unreadable,
+                    "handMade": hand_made,
+                    "inPlace": in_place,
+                    "failoverCopies": copies,
+                }
                 return Response(200, JSON, msgspec.json.encode(disks))
             case "btrfs":
                 return Response(200, PLAIN, (await in_thread(sources.btrfs_obstacle)).encode())

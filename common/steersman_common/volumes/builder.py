@@ -34,6 +34,7 @@ CLONE_ADVICE: Final = (
 )
 # Annotations that describe the data on one node, and do not apply after a move.
 NODE_STATE: Final = (
+    local.IN_PLACE,
     local.COPY_OF,
     local.LAYOUT,
     local.ACTUAL_CAPACITY,
@@ -160,7 +161,7 @@ def settings_for(
     """Return the settings of a claim's volume. `saved` is the volume whose backup it gets. Raises UnsuitableClassError."""
     problem = class_problem(claim, storage_class)
     of_class = None if storage_class is None or problem else settings_of_class(storage_class)
-    if saved is not None and class_name(claim) in ("", class_name(saved)):
+    if saved is not None and (class_name(claim) in ("", class_name(saved)) or local.IN_PLACE in annotations_of(saved)):
         original = _settings_of_original(saved, claim)
         settings = original if of_class is None else inheriting(of_class, original)
     elif of_class is None:
@@ -175,6 +176,8 @@ def settings_for(
 def _settings_of_original(saved: Mapping[str, Any], claim: Mapping[str, Any]) -> Settings:
     """Return the settings of a saved volume. NO_TRASH was meant for its own claim, and does not pass to another."""
     settings = settings_of_volume(saved)
+    if local.IN_PLACE in annotations_of(saved):  # its parent is the user's directory
+        return replace(settings, parent=local.DEFAULT_PARENT)
     saved_claim = (saved["spec"].get("claimRef") or {}).get("name")
     if settings.own_period == NO_TRASH and saved_claim != claim["metadata"]["name"]:
         return replace(settings, own_period=UNSET)

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from steersman.document import Document, annotations_of
-from steersman_common.volumes import local
+from steersman_common.volumes import inplace, local
 from steersman_common.volumes.data import data_id, deletion_claim, is_provisioned
 from steersman_common.volumes.failover import FailoverCopy
 from steersman_common.volumes.lineage import Lineage
@@ -40,11 +40,13 @@ class Disks(msgspec.Struct, frozen=True):
         volumes: the description of each provisioned volume.
         unreadable: by directory, why it cannot be searched.
         hand_made: the names of the hand-made volumes that have data on the node.
+        in_place: by the volume of a directory in place, whether that exists. It is left out if the node cannot tell.
     """
 
     volumes: list[dict[str, Any]]
     unreadable: dict[str, str] = {}
     hand_made: list[str] = msgspec.field(default_factory=list, name="handMade")
+    in_place: dict[str, bool] = msgspec.field(default_factory=dict, name="inPlace")
     failover_copies: list[FailoverCopy] = msgspec.field(default=[], name="failoverCopies")
 
 
@@ -188,7 +190,7 @@ def join(
     unreadable = {node: "; ".join(answer.unreadable.values()) for node, answer in disks.items() if answer.unreadable}
     on_disk = {node: answer.volumes for node, answer in disks.items()}
     volumes = _without_trash(compare(stored, nodes, on_disk), [*earlier_trash, *trash], on_disk)
-    volumes = [_with_holders(volume, disks) for volume in volumes]
+    volumes = [_with_directory(_with_holders(volume, disks), disks) for volume in volumes]
     by_place = _by_place(on_disk)
     names = frozenset(node["metadata"]["name"] for node in nodes)
     departed = {volume.node for volume in (*volumes, *trash)} - {"", *answers, *names}
@@ -211,6 +213,18 @@ def _with_holders(volume: Volume, disks: Mapping[str, Disks]) -> Volume:
         return volume
     nodes = [node for node, answer in disks.items() if volume.name in answer.hand_made]
     return replace(volume, seen_on=tuple(nodes))
+
+
+def _with_directory(volume: Volume, disks: Mapping[str, Disks]) -> Volume:
+    """Add whether the node of a directory in place has found it."""
+    exists = disks[volume.node].in_place.get(volume.name) if volume.node in disks else None
+    if exists is None or volume.status == ORPHANED:
+        return volume
+    if exists:
+        return replace(volume, presence=Presence.PRESENT)
+    if volume.status == "Bound":
+        volume = replace(volume, status=MISSING, message=inplace.missing_message(volume.document))
+    return replace(volume, presence=Presence.ABSENT)
 
 
 def _without_trash(
@@ -340,7 +354,8 @@ def _stored(document: Document, by_hostname: Mapping[str, str]) -> Volume:
     annotations, hostname = metadata.get("annotations", {}), hostname_of(document)
     node = by_hostname.get(hostname, hostname)
     if hostname and hostname not in by_hostname:
-        node = annotations.get(local.SELECTED_NODE, hostname)  # a node's name may differ from its host name
+        # A node's name may differ from its host name.
+        node = annotations.get(local.SELECTED_NODE) or annotations.get(local.IN_PLACE, hostname)
     status, message = document.get("status", {}).get("phase", ""), annotations.get(local.PROBLEM_MESSAGE, "")
     if metadata.get("deletionTimestamp") and VOLUME_FINALIZER not in metadata.get("finalizers", ()):
         status = TERMINATING

@@ -94,6 +94,11 @@ def node_of(volume: KubeObject) -> str:
     return volume.metadata.annotations.get(SELECTED_NODE, "") if is_local(volume) else ""
 
 
+def home_of(volume: KubeObject) -> str:
+    """Like `node_of`, but also for a directory in place. Moves and recoveries take both kinds away from that node."""
+    return node_of(volume) or volume.metadata.annotations.get(IN_PLACE, "")
+
+
 def name_on_node(volume: str) -> str:
     """Return a local volume's name in a node's `status.volumesInUse`."""
     return f"kubernetes.io/local-volume/{volume}"

@@ -13,7 +13,7 @@ from steersman.types import Node
 from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.volumes import failover
-from steersman_common.volumes.local import RESIZE_ERROR, SELECTED_NODE, node_of
+from steersman_common.volumes.local import RESIZE_ERROR, SELECTED_NODE, home_of
 from steersman_common.wellknown import HOSTNAME, NODE_NOT_READY
 
 
@@ -84,4 +84,4 @@ def only_node(volume: PersistentVolume) -> str:
         if (expression.key, expression.operator) == (HOSTNAME, "In")
         for value in expression.values
     }
-    return node_of(volume) or (names.pop() if len(names) == 1 else "")
+    return home_of(volume) or (names.pop() if len(names) == 1 else "")

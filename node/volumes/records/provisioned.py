@@ -28,7 +28,7 @@ from node.volumes.files import disks
 from node.volumes.files.usage import tree_size
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
-from node.volumes.records import shared
+from node.volumes.records import shared, userdirectories
 from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common import strictpath
@@ -52,7 +52,7 @@ _volume_locks = KeyedLocks()
 
 def volume_lock(volume: PersistentVolume) -> threading.RLock:
     """Return the lock that is held while a volume's files are changed or examined."""
-    return lock_at(path_of(volume))
+    return _volume_locks[volume.name] if userdirectories.is_in_place(volume) else lock_at(path_of(volume))
 
 
 def lock_at(path: Path) -> threading.RLock:
@@ -78,6 +78,8 @@ def path_of(volume: PersistentVolume) -> Path:
 
 def layout_of(volume: PersistentVolume) -> layouts.Layout:
     """Return the layout of a volume's present data. Raises OSError."""
+    if userdirectories.is_in_place(volume):
+        return layouts.Directory(path_of(volume))
     return layouts.at(path_of(volume), is_block=is_block(volume))
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +19,7 @@ from node.volumes import layouts
 from node.volumes.files import disks
 from node.volumes.margins import unused
 from node.volumes.records import inventory, pathusers, provisioned
+from node.volumes.records.userdirectories import Find
 from steersman.types.core import Pod, Volume
 from steersman_common import strictpath
 from steersman_common.volumes import mountpoints
@@ -28,9 +29,6 @@ log = logging.getLogger(__name__)
 
 # Data on these file systems does not go with a node. The names are prefixes.
 REMOTE_FILE_SYSTEMS: Final = ("nfs", "cifs", "smb", "ceph", "fuse.glusterfs", "fuse.sshfs", "virtiofs", "9p", "vboxsf")
-
-
-Find = Callable[[Path], Path]  # returns where a path's files are; in a lab, that can be elsewhere (`labdisk`)
 
 
 def before_mount(pod: Pod, pod_volume: Volume, volumes: Sequence[PersistentVolume], find: Find = Path) -> None:

@@ -7,17 +7,21 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes.files import disks
 from node.volumes.files.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
-from node.volumes.records import lineage, provisioned
+from node.volumes.records import lineage, provisioned, userdirectories
 from node.volumes.sources import devicegrowth
 from node.volumes.sources.podmounts import PodMounts
 from node.volumes.space import growth, reservations
 from node.volumes.trash import erasure
 from node.volumes.upkeep import preparation
 from steersman_common import strictpath
+from steersman_common.gate import decide
+from steersman_common.gate.mounting import Mount
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import inplace
 from steersman_common.volumes.local import is_local
 
 log = logging.getLogger(__name__)
@@ -53,6 +57,8 @@ class LocalPlugin(VolumePlugin):
 
     def set_up(self, use: VolumeUse) -> Path:
         assert use.volume is not None
+        if userdirectories.is_in_place(use.volume):
+            return self._directory_in_place(use.volume, use.path)
         if is_local(use.volume):
             path = preparation.prepare(use.volume, self._notes, self._keep_free, self._reservation_obstacle)
             lineage.before_write(use.volume)
@@ -82,6 +88,16 @@ class LocalPlugin(VolumePlugin):
             path = self._mounts.mount(use, "bind", str(path), use.mount_options)
         if not use.read_only:
             self._apply_fs_group(use.volume.name, use, path)
+        return path
+
+    def _directory_in_place(self, volume: PersistentVolume, path: Path) -> Path:
+        """Its files keep their owners and modes, whatever the pod's fsGroup is."""
+        with provisioned.volume_lock(volume):  # waits while a backup has stopped the other pods' writes
+            if refusal := decide(Mount(volume, path, disk_problem="", is_missing=False)):
+                raise ConfigError(refusal)
+            if not userdirectories.exists(path, self._notes):
+                raise ConfigError(inplace.missing_message(volume.to_dict()))
+            disks.remember(path, self._notes)
         return path
 
     def _apply_fs_group(self, volume: str, use: VolumeUse, path: Path) -> None:

@@ -7,6 +7,7 @@
 
 A disk image's file system is frozen. A directory or a block volume has no file system of its own to freeze, so its pods
 are paused instead. All volumes of one export are stopped together, because a database may keep its log on a second one.
+A directory in place is copied into the agent's own directory, and never beside the user's.
 Pods on other nodes cannot be paused, so shared storage is always read live. Only the client knows whether a pod used it.
 """
 
@@ -22,7 +23,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import layouts
 from node.volumes.copying import filecopy, freezing
 from node.volumes.diskimages import loopdevices
-from node.volumes.records import provisioned, shared, staging
+from node.volumes.records import provisioned, shared, staging, userdirectories
 from node.volumes.space.room import Allowance, Room
 from node.volumes.transfer import mirror, volumecopy
 from node.volumes.transfer.changes import Layer
@@ -72,6 +73,10 @@ def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
 
 def _source(volume: PersistentVolume, notes: Path) -> Path:
     path = provisioned.path_of(volume)
+    if userdirectories.is_in_place(volume):
+        if not userdirectories.exists(path, notes):
+            raise DataMissingError(f"the directory {path} does not exist")
+        return path
     provisioned.check_disk(volume, notes)
     if failover.PROMOTE in volume.metadata.annotations:
         raise ConfigError(failover.PROMOTING)
@@ -82,6 +87,23 @@ def _source(volume: PersistentVolume, notes: Path) -> Path:
         with filecopy.flushed(loopdevices.attach(layout.image)):
             return layout.image
     return path if path.is_mount() else layout.mount()
+
+
+def staging_path(volume: PersistentVolume, notes: Path) -> Path:
+    """Return the path beside which a volume's temporary copies are made. Raises NoRoomError, OSError."""
+    path = provisioned.path_of(volume)
+    if not userdirectories.is_in_place(volume):
+        return path
+    if notes.resolve().is_relative_to(path):
+        raise NoRoomError(f"a copy would be inside {path}")
+    return userdirectories.copies_directory(notes) / volume.name
+
+
+class _DistantCopy(FileCopy):
+    """A mirror on another disk than its volume. It shares no blocks, whatever that disk supports."""
+
+    def estimate(self) -> int:
+        return self._size_of_files()
 
 
 @contextmanager
@@ -127,17 +149,19 @@ def planning(
         snapshots = {}
         for volume in volumes:
             snapshots[volume.name] = cleanup.enter_context(volumecopy.snapshot_place(volume))
-        directories = [provisioned.path_of(volume).parent for volume in volumes if snapshots[volume.name] is None]
+        directories = [staging_path(volume, notes).parent for volume in volumes if snapshots[volume.name] is None]
         allowance = cleanup.enter_context(room.writing(directories))
 
         def plan(volume: PersistentVolume) -> VolumeCopy:
-            original, stamps = provisioned.path_of(volume), known.get(volume.name)
+            beside, stamps = staging_path(volume, notes), known.get(volume.name)
             if snapshot := snapshots[volume.name]:
                 return SnapshotCopy(volume, stamps, snapshot)
-            place = cleanup.enter_context(staging.staged(original, "backup", notes))
+            place = cleanup.enter_context(staging.staged(beside, "backup", notes))
+            if userdirectories.is_in_place(volume) and _device(provisioned.path_of(volume)) != _device(place.parent):
+                return _DistantCopy(volume, stamps, place, allowance.check)
             if not volumecopy.needs_image_copy(volume, place):
                 return FileCopy(volume, stamps, place, allowance.check)
-            archive_place = cleanup.enter_context(staging.staged(original, "layer", notes))
+            archive_place = cleanup.enter_context(staging.staged(beside, "layer", notes))
             return ImageCopy(volume, stamps, place, archive_place, allowance.check)
 
         with allowance.enforced():
@@ -151,7 +175,7 @@ def _copied(
 ) -> Iterator[Sources]:
     with planning(volumes, notes, room, known) as (planned, allowance):
         with allowance.enforced():
-            _require_room(planned, room)
+            _require_room(planned, notes, room)
             mirror.catch_up(lambda: sum(copy.advance() for copy in planned))
             with _writes_stopped(planned, pod_cgroups, notes, limit_s):
                 for copy in planned:
@@ -174,14 +198,18 @@ def _sources(copies: Sequence[VolumeCopy], paths: list[Path], check: filecopy.Ch
     return Sources(paths, "", check, layers, reasons)
 
 
-def _require_room(planned: Sequence[VolumeCopy], room: Room) -> None:
+def _device(path: Path) -> int:
+    return path.stat().st_dev
+
+
+def _require_room(planned: Sequence[VolumeCopy], notes: Path, room: Room) -> None:
     """Raise NoRoomError if the disks cannot take the copies. If an estimate is too low, the allowance stops the copy."""
     needed: Counter[int] = Counter()  # bytes, by device
     for copy in planned:
         if not (size := copy.estimate()):
             continue
-        directory = copy.original.parent
-        device = directory.stat().st_dev
+        directory = staging_path(copy.volume, notes).parent
+        device = _device(directory)
         needed[device] += size
         spare = room.spare(directory).size
         if needed[device] > spare:

@@ -111,13 +111,16 @@ class Stepper:
                 if size := copy.estimate():
                     # An image lacks the files that are not synced yet.
                     size = max(size, copy.layer.size if copy.layer else 0)
-                    disks[copy.original.parent.stat().st_dev].append((copy, size))
+                    disks[self._directory_for(copy.volume).stat().st_dev].append((copy, size))
             steps = []
             for sized in disks.values():
-                spare = self.room.spare(sized[0][0].original.parent).size
+                spare = self.room.spare(self._directory_for(sized[0][0].volume)).size
                 if sum(size for _, size in sized) > spare:
                     steps += plan([self._need(copy, size) for copy, size in sized], spare)
             return steps
+
+    def _directory_for(self, volume: PersistentVolume) -> Path:
+        return export.staging_path(volume, self.notes).parent
 
     def _need(self, copy: VolumeCopy, size: int) -> Need:
         name = copy.volume.name
@@ -132,12 +135,12 @@ class Stepper:
         volume = next(volume for volume in self.volumes if volume.name == step.volume)
         original = provisioned.path_of(volume)
         with export.planning([volume], self.notes, self.room, known_at_end) as ((last,), allowance):
-            spare = self.room.spare(original.parent).size
+            spare = self.room.spare(self._directory_for(volume)).size
             if last.estimate() > spare:
                 raise NoStepsError("too many files have changed during the steps")
             if step.size > spare:
                 raise NoStepsError("the disk has filled up during the steps")
-            with staging.staged(original, "step", self.notes) as place:
+            with staging.staged(export.staging_path(volume, self.notes), "step", self.notes) as place:
                 with allowance.enforced():
                     place.mkdir(mode=0o700)
                     layer = Mirror(original, place, allowance.check).copy_settled(step.stamps)

@@ -27,7 +27,7 @@ from node.volumes.copying.filecopy import Check
 from node.volumes.files import archives
 from node.volumes.files.fingerprint import lasting_fingerprint
 from node.volumes.files.usage import tree_size
-from node.volumes.records import inventory, lineage, pathusers, provisioned
+from node.volumes.records import inventory, lineage, pathusers, provisioned, userdirectories
 from node.volumes.records.lineage import Stage
 from node.volumes.space.room import Room
 from node.volumes.transfer import conversion, export, steps
@@ -40,7 +40,7 @@ from steersman_common.gate.erasing import Overwrite, PathUser
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import stamps
 from steersman_common.volumes.lineage import Lineage
-from steersman_common.volumes.local import is_local
+from steersman_common.volumes.local import IN_PLACE, is_local
 
 T = TypeVar("T")
 Frame = pb.StreamFrame
@@ -109,7 +109,9 @@ class VolumeStreams:
         trash: Trash,
         room: Room,
         docker_volume: Callable[[str], Path],
+        find: userdirectories.Find = Path,
     ) -> None:
+        self._find = find
         self._docker_volume = docker_volume
         self._room = room
         self._assignments = assignments
@@ -146,7 +148,8 @@ class VolumeStreams:
         if start.docker_volume and start.mode == start.EXPORT_UNUSED:
             _send_docker_volume(peer, partial(self._docker_volume, start.docker_volume))
             return
-        volumes = [_decode(document) for document in start.volumes]
+        only_reads = start.mode in (start.EXPORT, start.EXPORT_UNUSED, start.EXPORT_STEPS)
+        volumes = [self._volume_for(_decode(document), only_reads=only_reads) for document in start.volumes]
         with self._exclusive({provisioned.path_of(volume) for volume in volumes}):
             if start.mode in (start.EXPORT, start.EXPORT_UNUSED):
                 self._export(start, volumes, peer)
@@ -158,6 +161,16 @@ class VolumeStreams:
                 self._convert(volumes[0], peer)
             else:
                 raise ConfigError("the call must export volumes, or import or convert exactly one")
+
+    def _volume_for(self, named: PersistentVolume, *, only_reads: bool) -> PersistentVolume:
+        """Return the volume to transfer. A request cannot choose the path of a directory in place, or write there."""
+        if not only_reads or IN_PLACE not in named.metadata.annotations:
+            _check_provisioned(named)
+            return named
+        volume = self._assignments.volumes.get(named.name)
+        if volume is None or volume.uid != named.uid or not userdirectories.is_in_place(volume):
+            raise ConfigError(f"{named.name} is not a directory in place on this node: see `steer volume list`")
+        return userdirectories.located(volume, self._find)
 
     @contextmanager
     def _exclusive(self, paths: set[Path]) -> Iterator[None]:
@@ -186,6 +199,8 @@ class VolumeStreams:
         return [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
 
     def _lineage(self, start: pb.VolumesStart, volume: PersistentVolume) -> str:
+        if userdirectories.is_in_place(volume):
+            return ""
         with provisioned.volume_lock(volume):
             in_use = start.mode == start.EXPORT and bool(self._pods_using(volume))
             text = lineage.before_copy(volume, in_use=in_use).text
@@ -253,7 +268,8 @@ class VolumeStreams:
             raise ConfigError("an import must set `hold`, so the volume was not changed: use a current steer")
         overwrite = start.mode == start.IMPORT_OVERWRITE
         keeps_old_data = bool(start.spare_bytes)
-        is_assigned = volume.name in self._assignments.volumes
+        assigned = self._assignments.volumes.get(volume.name)
+        is_assigned = assigned is not None and not userdirectories.is_in_place(assigned)
         restore = Restore(
             volume,
             self._notes,
@@ -369,16 +385,20 @@ def _unpack(peer: _BlockingPeer, target: Target, *, block: bool) -> None:
 
 
 def _decode(document: bytes) -> PersistentVolume:
-    """Decode a volume, and require that the cluster provisioned it, so that no other host path is accessible."""
     try:
         volume = PersistentVolume.decode(document)
-        path = provisioned.path_of(volume)
+        provisioned.path_of(volume)
         provisioned.size_of(volume)
     except (msgspec.MsgspecError, KeyError, TypeError, ValueError) as error:
         raise ConfigError(f"the call does not name a local PersistentVolume: {error!r}") from None
+    return volume
+
+
+def _check_provisioned(volume: PersistentVolume) -> None:
+    """Raise ConfigError unless the cluster provisioned a volume, so that no other host path is accessible."""
+    path = provisioned.path_of(volume)
     named_as_volume = (
         inventory.VOLUME_NAME.fullmatch(path.name) and not path.suffix and volume.name.startswith(path.name)
     )
     if not (is_local(volume) and path.is_absolute() and named_as_volume and "/" not in volume.name):
         raise ConfigError(f"{volume.name} was not provisioned by the cluster")
-    return volume

@@ -24,7 +24,7 @@ from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import local
+from steersman_common.volumes import inplace, local
 from steersman_common.volumes.copies import can_switch, competing_copies, relation_of, rescue_advice, switch_command
 from steersman_common.volumes.data import HELD, SALVAGED_FROM, belongs_to, is_provisioned
 from steersman_common.volumes.lineage import Relation
@@ -186,7 +186,7 @@ def _check(group: Sequence[Member], key: str, node: str) -> None:
         if member.copy or volume.node in ("", node) or volume.status == MISSING or not is_working:
             continue
         advice = "That volume is hand-made, so put it on that node yourself"
-        if is_provisioned(volume.document):
+        if is_provisioned(volume.document) or inplace.is_in_place(volume.document):
             command = shell_command("steer volume move {} --to {}", volume.claim, node)
             advice = f"To use its present data with the copy of {key}, first run `{command}`"
         raise VolumeError(

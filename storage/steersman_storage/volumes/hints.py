@@ -10,7 +10,7 @@ from steersman.clock import parse_time
 from steersman.document import annotations_of
 from steersman.types import KubeObject
 from steersman_common.text.durations import human_duration
-from steersman_common.volumes import failover
+from steersman_common.volumes import failover, inplace
 from steersman_common.volumes.copies import UNCLAIMED, advice_for, copies_of, relation_of
 from steersman_common.volumes.failover import FailoverCopy
 from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Presence, Volume
@@ -82,7 +82,11 @@ def for_listing(listing: Listing) -> Iterator[str]:
         if volume.status == ORPHANED:
             yield f"Orphaned: {advice_for(listing, volume)}."
     yield from _left_behind(listing)
-    if any(volume.status == MISSING for volume in listing.volumes):
+    missing = [volume for volume in listing.volumes if volume.status == MISSING]
+    absent = [each for each in missing if inplace.is_in_place(each.document) and each.presence == Presence.ABSENT]
+    for volume in absent:
+        yield f"Missing: {volume.message}."
+    if len(missing) > len(absent):
         yield (
             "Missing: bring back the disk or node, or use another copy from this list. If there is none, run "
             "`steer backup restore --claim CLAIM`, or start empty with `steer volume accept-loss NAME`."

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 
 from steersman.client import AsyncClient
-from steersman_common.volumes import local
-from steersman_common.volumes.listing import MISSING, Volume
+from steersman_common.volumes import inplace, local
+from steersman_common.volumes.listing import MISSING, Presence, Volume
 from steersman_storage.volumes import rehoming
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError, check_provisioned
 from steersman_storage.volumes.placement import NodeFinder, has_replicated, ready_node
@@ -30,7 +30,10 @@ async def accept_loss(
         if is_accepted and target in (None, volume.node):
             return volume.node
         raise VolumeError(f"{volume.name} is {volume.status}: its node has not reported its data as missing")
-    check_provisioned(volume)
+    if not inplace.is_claimed(volume.document):
+        check_provisioned(volume)
+    elif volume.presence == Presence.ABSENT:
+        raise VolumeError(volume.message)
     finder = await NodeFinder.read(client, [volume.claim])
     if not volume.node or volume.node in finder.nodes:
         if target not in (None, volume.node):

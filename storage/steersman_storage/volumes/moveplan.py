@@ -10,7 +10,7 @@ from steersman.client import AsyncClient
 from steersman.document import annotations_of
 from steersman.types import Node
 from steersman_common.cluster import versions
-from steersman_common.volumes import builder, failover, local
+from steersman_common.volumes import builder, failover, inplace, local
 from steersman_common.volumes.listing import Listing, Volume
 from steersman_storage.volumes import moving, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
@@ -49,6 +49,7 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
             moving.check_movable(volume)
             if target in _outdated_nodes([volume], nodes):
                 raise VolumeError(TOO_OLD.format(target))
+            check_readable(volume, nodes)
             await usage.check_unused(client, volume)
         except VolumeError as error:
             plan.obstacles.append((volume, str(error)))
@@ -76,6 +77,12 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
             raise VolumeError(_refusal(refused))
         waiting = [group for group, _ in refused]
     return plan
+
+
+def check_readable(volume: Volume, nodes: Mapping[str, Node]) -> None:
+    """Raises VolumeError if a volume's agent is too old to read it."""
+    if inplace.is_in_place(volume.document) and (obstacle := inplace.unreadable_message(nodes[volume.node])):
+        raise VolumeError(obstacle)
 
 
 async def _plan_conversion(client: AsyncClient, volume: Volume, node: Node, plan: MovePlan) -> None:

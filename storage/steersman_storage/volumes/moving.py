@@ -10,6 +10,8 @@ it: COPIED_TO before the switch, and MOVED_FROM after it. A move deletes no othe
 COPIED_TO also has the ID of the run that owns the copy. A run takes a copy over before deleting it, and only the owner
 can switch to it. So of two concurrent moves, one fails.
 
+A directory in place is only read. The claim gets a provisioned volume (`standins`), and the directory stays.
+
 A move within a node turns a disk image into a directory (`convert`). The node does that alone, all or nothing, and the
 PersistentVolume stays. So an interruption leaves nothing to cancel or to resume.
 """
@@ -27,11 +29,11 @@ from steersman.errors import ApiError
 from steersman.types import KubeObject, Node
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import data as volumedata
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import failover, inplace, local
 from steersman_common.volumes.copies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
 from steersman_common.volumes.lineage import Lineage, Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
-from steersman_storage.volumes import datacheck, orphaned, placement, rehoming, replacement, transfer, usage
+from steersman_storage.volumes import datacheck, orphaned, placement, rehoming, replacement, standins, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
@@ -45,6 +47,8 @@ def check_movable(volume: Volume) -> None:
         raise VolumeError(
             f"{volume.name} is orphaned: first run `{shell_command('steer volume adopt {}', volume.name)}`"
         )
+    if volume.status == MISSING and volume.presence == Presence.ABSENT and inplace.is_in_place(volume.document):
+        raise VolumeError(volume.message)
     if volume.status == MISSING:
         raise VolumeError(
             f"the data of {volume.name} is missing: look for another copy with `steer volume list`. If there is none, "
@@ -52,7 +56,10 @@ def check_movable(volume: Volume) -> None:
         )
     if volume.status == TERMINATING:
         raise VolumeError(f"{volume.name} is being deleted")
-    if not volumedata.is_provisioned(volume.document):
+    if inplace.is_in_place(volume.document):
+        if not inplace.is_claimed(volume.document):
+            raise VolumeError(inplace.unclaimed_message(volume.document))
+    elif not volumedata.is_provisioned(volume.document):
         raise VolumeError(f"{volume.name} was not provisioned by the cluster: copy {volume.path} by hand")
     if not volume.node:
         raise VolumeError(f"{volume.name} is on shared storage, which all nodes can use")
@@ -61,6 +68,7 @@ def check_movable(volume: Volume) -> None:
 async def move(client: AsyncClient, volume: Volume, target: Node, progress: Progress) -> None:
     """Move a volume that no pod uses. Raises ApiError, VolumeError."""
     check_movable(volume)
+    volume = await standins.of_volume(client, volume)
     await _check_place(client, volume, target.name)
     origin = f"{volume.node}/{volume.document['metadata']['uid']}"
     keeper = annotations_of(volume.document).get(failover.NODE, "")

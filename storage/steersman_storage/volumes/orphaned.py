@@ -19,7 +19,7 @@ from steersman.types import Node
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import failover, inplace, local
 from steersman_common.volumes.builder import affinity
 from steersman_common.volumes.copies import UNCLAIMED
 from steersman_common.volumes.data import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
@@ -193,6 +193,8 @@ def _check_unclaimed(volume: Volume, rule: str) -> None:
 
 
 def check_provisioned(volume: Volume) -> None:
+    if inplace.is_in_place(volume.document):
+        raise VolumeError(inplace.unclaimed_message(volume.document))
     if not is_provisioned(volume.document):
         raise VolumeError(f"{volume.name} was not provisioned by the cluster: manage it and {volume.path} by hand")
 

@@ -13,12 +13,12 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import failover, inplace, local
 from steersman_common.volumes.builder import moved_volume
 from steersman_common.volumes.data import DATA_ID
 from steersman_common.volumes.lineage import BACKUPS, LINEAGE, MAX_PREDECESSORS, PREDECESSORS
 from steersman_common.volumes.listing import MISSING, Volume
-from steersman_storage.volumes import replacement, usage
+from steersman_storage.volumes import replacement, standins, usage
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import Progress
 
@@ -93,6 +93,8 @@ async def rehome(
             raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
         check_still_wanted(volume.document, document, node.name)
         await recreate_on(client, document, node, data, moved_from=moved_from)
+        if inplace.is_in_place(document):
+            progress.warn(inplace.left_message(document))
 
     for warning in revival_warnings(volume.document):  # first, because Ctrl-C takes effect right after the replacement
         progress.warn(warning)
@@ -132,9 +134,10 @@ async def recreate_on(
 
     A move gives `moved_from`, the value of the annotation MOVED_FROM. Without it, the old node's data stays as an orphan.
     """
-    new = moved_volume(old, node)
+    provisioned = await standins.of_document(client, old)
+    new = moved_volume(provisioned, node)
     annotations = new["metadata"]["annotations"]
-    old_node = annotations_of(old)[local.SELECTED_NODE]
+    old_node = annotations_of(provisioned)[local.SELECTED_NODE]
     if annotations.get(failover.NODE) == node.name:
         del annotations[failover.NODE]
     match data:
@@ -148,14 +151,14 @@ async def recreate_on(
             annotations |= {local.LAYOUT: local.IMAGE, failover.PROMOTE: epoch}
             if moved_from is not None:
                 annotations[failover.NODE] = old_node
-    left_on = set(annotations_of(old).get(local.LEFT_ON, "").split()) - {node.name}
+    left_on = set(annotations_of(old).get(local.LEFT_ON, "").split())
     if moved_from is not None:
         annotations[local.MOVED_FROM] = moved_from
     else:
         left_on.add(old_node)
         for key in (LINEAGE, BACKUPS):  # they describe the copy that stays behind
             annotations.pop(key, None)
-    if left_on:
+    if left_on := left_on - {node.name}:
         annotations[local.LEFT_ON] = " ".join(sorted(left_on))
     annotations[PREDECESSORS] = _predecessors(old)
     await replacement.replace(client, old, new)

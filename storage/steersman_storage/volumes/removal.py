@@ -6,6 +6,7 @@ from steersman_common.gate import decide
 from steersman_common.gate.erasing import RemoveNode
 from steersman_common.nodes.recovery import recover_command
 from steersman_common.text.shell import shell_command
+from steersman_common.volumes import inplace
 from steersman_common.volumes.copies import UNCLAIMED, advice_for
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.failover import FailoverCopy
@@ -61,6 +62,9 @@ def _advice(node: str, listing: Listing, volumes: list[Volume]) -> list[str]:
     for volume in volumes:
         if volume.status == MISSING or (volume.trashed and volume.presence == Presence.ABSENT):
             lines.append(f"{node} does not find the data of {volume.name}. If its disk is not mounted, mount it.")
+        elif not volume.trashed and inplace.is_in_place(volume.document):
+            if not inplace.is_claimed(volume.document):
+                lines.append(f"{inplace.unclaimed_message(volume.document)}.")
         elif not volume.trashed and volume.status != ORPHANED and not is_provisioned(volume.document):
             lines.append(f"{volume.name} is hand-made, so copy {volume.path} from {node} yourself.")
         elif volume.trashed or volume.status in UNCLAIMED:

@@ -13,6 +13,7 @@ from steersman.types import Pod
 from steersman_common.backups.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
+from steersman_common.volumes import inplace
 from steersman_common.volumes.data import claim_users
 from steersman_common.volumes.listing import Volume
 from steersman_storage.volumes.orphaned import CLAIMS, VolumeError
@@ -61,9 +62,12 @@ async def _how_to_stop(client: AsyncClient, pod: Pod, claim: str) -> str:
 
 
 async def reschedule_pods(client: AsyncClient, volume: Volume, node: str, progress: Progress) -> None:
-    """Delete the pods that wait for a volume anywhere but on its new node, if a controller will replace them."""
+    """Delete the pods that wait for a volume anywhere but on its new node, if a controller will replace them.
+
+    A pod that has mounted a directory in place would keep it, so it is deleted on that node too.
+    """
     for pod in await _pods_using(client, volume):
-        if pod.spec.node_name == node:
+        if pod.spec.node_name == node and not inplace.is_stand_in(volume.document):
             continue
         if any(owner.controller for owner in pod.metadata.owner_references):
             with ignoring("NotFound", "Conflict"):

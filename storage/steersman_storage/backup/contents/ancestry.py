@@ -10,13 +10,20 @@ from steersman.clock import SystemEntropy
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman_common.notfound import ignoring
+from steersman_common.volumes import inplace
 from steersman_common.volumes.lineage import VERSION_LENGTH, Ancestry, Lineage
+from steersman_common.volumes.listing import Volume
 from steersman_storage.backup.contents.catalog import SavedVolume
 from steersman_storage.backup.contents.selection import select_volumes
 from steersman_storage.updates import update_object
 from steersman_storage.volumes.orphaned import VOLUMES
 
 SELECTION_KINDS: Final = ("Node", "PersistentVolume", "PersistentVolumeClaim")
+
+
+def has_lineage_on_node(volume: Volume) -> bool:
+    """No node sees all writes to a shared volume, or to a directory in place. Their lineage is only in the cluster."""
+    return bool(volume.node) and not inplace.is_in_place(volume.document)
 
 
 async def announce(client: AsyncClient, backup_id: str, namespace: str, warn: Callable[[str], None]) -> None:
@@ -26,7 +33,7 @@ async def announce(client: AsyncClient, backup_id: str, namespace: str, warn: Ca
         objects += [{**item, "apiVersion": "v1", "kind": kind} for item in await client.list(f"v1/{kind}", "")]
     for group in select_volumes(objects, namespace).groups:
         for volume in group.volumes:
-            if not volume.node:
+            if not has_lineage_on_node(volume):
                 continue
             try:
                 with ignoring("NotFound"):
@@ -35,8 +42,8 @@ async def announce(client: AsyncClient, backup_id: str, namespace: str, warn: Ca
                 warn(f"a recovery of {volume.name} may need to be given this backup's ID: {error.message}")
 
 
-async def of_shared_copy(client: AsyncClient, volume: Document, warn: Callable[[str], None]) -> str:
-    """Give a shared volume a new version, and return the lineage of its copy; "" if it cannot be recorded."""
+async def of_new_copy(client: AsyncClient, volume: Document, warn: Callable[[str], None]) -> str:
+    """Record a new version in a PersistentVolume, and return the lineage of its copy; "" if it cannot be recorded."""
     version = SystemEntropy().token(VERSION_LENGTH)
 
     def extend(ancestry: Ancestry) -> Ancestry:

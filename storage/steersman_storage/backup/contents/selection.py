@@ -10,6 +10,7 @@ from steersman.document import Document, annotations_of
 from steersman.types import Node, Pod
 from steersman_common.backups.results import OPT_OUT
 from steersman_common.pods.references import claim_names
+from steersman_common.volumes import inplace
 from steersman_common.volumes.data import SWAPPING, State, awaited_backup, is_provisioned, volume_state
 from steersman_common.volumes.listing import MISSING, Volume, compare
 from steersman_common.volumes.local import JOURNAL
@@ -59,10 +60,16 @@ def is_opted_out(claim: Document) -> bool:
     return bool(claim["metadata"].get("annotations", {}).get(OPT_OUT) == "false")
 
 
+def is_readable(volume: Document) -> bool:
+    """Whether backups read a PersistentVolume's data."""
+    return is_provisioned(volume) or inplace.is_claimed(volume)
+
+
 def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selection:
     """Plan the backup of the volumes among a cluster's objects, or only of one namespace's."""
     documents, node_documents = of_kind(objects, "PersistentVolume"), of_kind(objects, "Node")
-    ready = sorted(node.name for node in map(Node.from_dict, node_documents) if node.ready)
+    nodes = {node.name: node for node in map(Node.from_dict, node_documents)}
+    ready = sorted(name for name, node in nodes.items() if node.ready)
     pods = [pod for pod in map(Pod.from_dict, of_kind(objects, "Pod")) if pod.spec.node_name and not pod.finished]
     users: dict[str, list[Pod]] = {}
     for pod in pods:
@@ -81,7 +88,7 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
             selection.skipped.append(omission)
     selection.skipped += dict.fromkeys(_inline_volumes(pods))
     selection.failed += _claims_without_volume(claims, documents)
-    for volume in compare(list(filter(is_provisioned, documents)), node_documents, {}):
+    for volume in compare(list(filter(is_readable, documents)), node_documents, {}):
         subject, node = label(volume.name, volume.claim), volume.node or next(iter(ready), "")
         if namespace and not volume.claim.startswith(f"{namespace}/"):
             continue
@@ -99,6 +106,8 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
             selection.failed.append(Omission(subject, "its restore has not finished. Repeat the restore"))
         elif node not in ready:
             selection.failed.append(Omission(subject, f"{node} is not Ready" if node else "no node is Ready"))
+        elif inplace.is_in_place(volume.document) and (obstacle := inplace.unreadable_message(nodes[node])):
+            selection.failed.append(Omission(subject, obstacle))
         else:
             _add(selection.groups, Group(node, [volume], [] if is_released else list(users.get(volume.claim, ()))))
     return selection
@@ -150,6 +159,10 @@ def _foreign_volumes(documents: Sequence[Document]) -> Iterator[tuple[str, Omiss
                 name,
                 Omission(label(name, ""), "it is only the journal of a move. If that was interrupted, repeat it"),
             )
+        elif inplace.is_in_place(document):
+            if not inplace.is_claimed(document):
+                name, path = document["metadata"]["name"], document["spec"]["local"]["path"]
+                yield name, Omission(label(name, ""), f"no claim uses its directory {path}")
         elif not is_provisioned(document):
             spec = document["spec"]
             claim = f"{spec['claimRef']['namespace']}/{spec['claimRef']['name']}" if "claimRef" in spec else ""

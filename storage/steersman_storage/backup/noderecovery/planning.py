@@ -37,6 +37,7 @@ from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, rou
 from steersman_storage.backup.noderecovery.repository import Repository
 from steersman_storage.backup.noderecovery.survey import Group, Objects, Survey
 from steersman_storage.backup.repository.restic import BackupError
+from steersman_storage.volumes import standins
 from steersman_storage.volumes.companions import WORKLOADS, ClaimUsers
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.placement import NodeFinder
@@ -99,7 +100,7 @@ async def read_objects(client: AsyncClient) -> Objects:
         nodes=await read("v1/Node"),
         pods=await read("v1/Pod"),
         claims=await read("v1/PersistentVolumeClaim"),
-        volumes=await read("v1/PersistentVolume"),
+        volumes=[await standins.of_document(client, volume) for volume in await read("v1/PersistentVolume")],
         workloads=await read(*WORKLOADS),
         attachments=await read("storage.k8s.io/v1/VolumeAttachment"),
     )

@@ -16,7 +16,7 @@ import msgspec
 from steersman.document import Document, annotations_of
 from steersman.types import KubeObject, Node, Pod
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
-from steersman_common.volumes import failover, local
+from steersman_common.volumes import failover, inplace, local
 from steersman_common.volumes.data import SWAPPING, State, belongs_to, is_provisioned, volume_state
 from steersman_common.volumes.listing import compare
 from steersman_storage.backup.contents.selection import claim_key
@@ -153,6 +153,11 @@ def survey(objects: Objects, node: str) -> Survey:
         elif is_on_node:
             claims.append(Claim(key, volume, is_held=is_held))
             warnings += revival_warnings(volume)
+            if inplace.is_stand_in(volume):
+                warnings.append(
+                    f"the claim {key} gets a volume of its own. Its directory on {node} stays as it is, and is not used "
+                    "again if that node returns"
+                )
         elif marker.node == node and marker.group:
             claims.append(Claim(key, volume, moved_to=home, is_held=is_held))
         elif marker.node == node and marker.loss is not None and marker.loss.until >= changed_at:

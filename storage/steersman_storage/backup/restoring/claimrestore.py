@@ -34,7 +34,7 @@ from steersman_storage.backup.restoring.newvolumes import ClassLookup
 from steersman_storage.backup.restoring.restoreexecutor import Executor
 from steersman_storage.backup.restoring.restoreplan import ExistingData, Facts, Plan, RestoreOptions
 from steersman_storage.backup.restoring.restoresource import Source
-from steersman_storage.volumes import datacheck, moving, transfer, usage
+from steersman_storage.volumes import datacheck, moving, standins, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError
 from steersman_storage.volumes.transfer import DataExistsError, Progress
@@ -109,6 +109,7 @@ class ClaimRestorer:
         """Choose the node for a PersistentVolume's copy, or refuse a restore that cannot succeed."""
         node_documents = (await self._client.list("nodes")).items
         nodes = {node.name: node for node in map(Node.from_dict, node_documents)}
+        document = await standins.with_state(self._client, document)
         volume = restoreplan.target_volume(source, document, node_documents, self._options)
         if restoreplan.must_be_unused(volume, self._options) and not self.executor.has_swapped(volume.name):
             await usage.check_unused(self._client, volume)
@@ -125,7 +126,7 @@ class ClaimRestorer:
     async def _plan(self, source: Source, place: _Place) -> Plan:
         volume, node, nodes = place
         at_destination: Sequence[Volume] = ()
-        if restoreplan.changes_node(volume, node):
+        if restoreplan.is_replaced(volume, node):
             at_destination = (await list_volumes(self._client, node.name)).volumes
         facts = Facts(nodes, await self._has_trash(volume.document), at_destination)
         return restoreplan.for_existing_volume(source, volume, node, facts, self._options)

@@ -29,7 +29,7 @@ from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network import ingressproxy, tracing
 from steersman_common.network.podsources import ALLOWED_SOURCES
-from steersman_common.volumes import local
+from steersman_common.volumes import inplace, local
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 from steersman_storage.backup.contents.selection import of_kind
 from steersman_storage.backup.restoring import closedcopies, composerecords, helm
@@ -63,7 +63,7 @@ class NamespaceCopy:
         self._provisioned = {
             volume["metadata"]["name"]
             for volume in of_kind(saved, "PersistentVolume")
-            if local.PROVISIONED_BY in volume["metadata"].get("annotations", {})
+            if local.PROVISIONED_BY in volume["metadata"].get("annotations", {}) or inplace.is_in_place(volume)
         }
         self._variables = composerecords.variable_names(
             document for document in saved if document["metadata"].get("namespace") == original

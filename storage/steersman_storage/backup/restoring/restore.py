@@ -45,14 +45,20 @@ from steersman_common.volumes.data import (
     held_message,
     is_held_for_live_copy,
     is_held_for_lost_files,
-    is_provisioned,
     swapping_message,
 )
 from steersman_common.volumes.listing import MISSING, Volume, compare, from_backup
 from steersman_storage.backup.contents import catalog, images
 from steersman_storage.backup.contents.catalog import Backup, Omission
 from steersman_storage.backup.contents.newerdata import newer_data
-from steersman_storage.backup.contents.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
+from steersman_storage.backup.contents.selection import (
+    NO_DATA_YET,
+    claim_key,
+    is_opted_out,
+    is_readable,
+    label,
+    of_kind,
+)
 from steersman_storage.backup.repository.restic import BackupError
 from steersman_storage.backup.restoring import closedcopies, switching
 from steersman_storage.backup.restoring.claimrestore import ChangedDataError, ClaimRestorer, OtherDataError
@@ -240,7 +246,7 @@ class Restorer:
                 reason = f"the cluster has no PersistentVolume {saved.name}: {advice}"
                 self._outcome.failed.append(Omission(label(saved.name, saved.claim), reason))
         by_namespace: dict[str, list[Volume]] = {}
-        for volume in compare(filter(is_provisioned, current.values()), (await self._client.list("nodes")).items, {}):
+        for volume in compare(filter(is_readable, current.values()), (await self._client.list("nodes")).items, {}):
             by_namespace.setdefault(volume.claim.partition("/")[0], []).append(volume)
         for volumes in by_namespace.values():
             targets = [(volume.name, label(volume.name, volume.claim), volume.document) for volume in volumes]

@@ -17,7 +17,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import VolumeEnd
 from steersman_common.notfound import or_none
-from steersman_common.volumes import local, trash
+from steersman_common.volumes import inplace, local, trash
 from steersman_common.volumes.data import DATA_ID, data_id
 from steersman_common.volumes.lineage import Ancestry
 from steersman_common.volumes.listing import MISSING, Volume
@@ -82,7 +82,7 @@ class Executor:
             layout = await self._send_to_unused_place(plan)
             await rehoming.rehome(self._client, volume, plan.node, rehoming.Stored(layout), self._progress)
         await self._annotate(volume.document, {RESTORED_TO: None})
-        if volume.status != MISSING:
+        if volume.status != MISSING and not inplace.is_stand_in(volume.document):
             self._progress.warn(
                 f"the previous data of {volume.name} is orphaned on {volume.node}: see `steer volume list`"
             )

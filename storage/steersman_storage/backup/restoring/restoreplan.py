@@ -6,6 +6,8 @@
     MOVE       goes to another node              the PersistentVolume is replaced, while no pod can mount it
     RECOVER    leaves a dead node                the PersistentVolume is replaced, while the caller holds its claim
 
+A directory in place always takes MOVE or RECOVER, with its stand-in (`standins`), even if the node stays the same.
+
 Only the node knows whether a volume has data, so a plan does not say. Without `replaces_data`, the node refuses to touch
 any, and `judge_existing_data` decides what that means.
 """
@@ -21,7 +23,7 @@ from steersman import quantity
 from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
-from steersman_common.volumes import builder, local
+from steersman_common.volumes import builder, inplace, local
 from steersman_common.volumes.data import SWAPPING, State, data_id, is_provisioned, swapping_message, volume_state
 from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
 from steersman_storage.backup.contents.selection import label
@@ -181,7 +183,11 @@ def destination(source: Source, volume: Volume, nodes: Mapping[str, Node], optio
 
 def check_not_moving(volume: Volume, node: Node) -> None:
     """Raise BackupError if a move is taking a volume away from the node that would get the copy."""
-    if local.MOVING_TO in annotations_of(volume.document) and node.name == volume.node:
+    if (
+        local.MOVING_TO in annotations_of(volume.document)
+        and node.name == volume.node
+        and not is_replaced(volume, node)
+    ):
         raise BackupError(local.moving_message(PersistentVolume.from_dict(volume.document)))
 
 
@@ -190,14 +196,21 @@ def changes_node(volume: Volume, node: Node) -> bool:
     return bool(volume.node) and volume.node != node.name
 
 
+def is_replaced(volume: Volume, node: Node) -> bool:
+    """Whether the copy goes to a new place, and the PersistentVolume must be replaced by one that has that place."""
+    return changes_node(volume, node) or inplace.is_stand_in(volume.document)
+
+
 def takes_current_data_along(volume: Volume, options: RestoreOptions) -> bool:
     """Whether data that will be overwritten is first moved to the user's node, so that it ends in that node's trash."""
-    return bool(options.target and volume.node) and volume.status != MISSING
+    return (
+        bool(options.target and volume.node) and volume.status != MISSING and not inplace.is_stand_in(volume.document)
+    )
 
 
 def has_unfinished_move(volume: Volume) -> bool:
     """Whether an earlier run was interrupted after it had assigned the volume to its new node."""
-    return annotations_of(volume.document).get(RESTORED_TO) == volume.node
+    return annotations_of(volume.document).get(RESTORED_TO) == volume.node and not inplace.is_stand_in(volume.document)
 
 
 def for_existing_volume(source: Source, volume: Volume, node: Node, facts: Facts, options: RestoreOptions) -> Plan:
@@ -205,7 +218,7 @@ def for_existing_volume(source: Source, volume: Volume, node: Node, facts: Facts
     route = _route(volume, node, options)
     if route is Route.MOVE and _has_data(volume) and not options.overwrite:
         raise _data_elsewhere(volume, facts.nodes)
-    moves = changes_node(volume, node)
+    moves = is_replaced(volume, node)
     orphan = _orphan_at(volume.path, facts.at_destination) if moves else None
     is_own_copy = orphan is not None and _is_own_copy(orphan, volume, node)
     # A later run may erase unused data at a marked place. So that place is not marked while another's copy is there.
@@ -258,7 +271,7 @@ def judge_existing_data(source: Source, volume: Document, options: RestoreOption
 
 
 def _route(volume: Volume, node: Node, options: RestoreOptions) -> Route:
-    if not changes_node(volume, node):
+    if not is_replaced(volume, node):
         return Route.IN_PLACE
     return Route.RECOVER if options.lost_node else Route.MOVE
 

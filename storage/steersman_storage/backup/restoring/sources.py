@@ -20,14 +20,14 @@ from steersman.document import Document
 from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy, newest
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes.data import awaited_backup, is_provisioned
+from steersman_common.volumes.data import awaited_backup
 from steersman_common.volumes.listing import MISSING, Volume, compare
 from steersman_storage.backup.contents import catalog, choice
 from steersman_storage.backup.contents.catalog import Backup, DamagedError, SavedVolume
 from steersman_storage.backup.contents.choice import Choice, describe
 from steersman_storage.backup.contents.holders import holder_of
 from steersman_storage.backup.contents.savedcopies import History, copies_in, passing_over, saved_volume
-from steersman_storage.backup.contents.selection import claim_key, label, of_kind
+from steersman_storage.backup.contents.selection import claim_key, is_readable, label, of_kind
 from steersman_storage.backup.repository.restic import BackupError
 from steersman_storage.backup.restoring.restoreplan import RestoreOptions
 from steersman_storage.backup.restoring.restoresource import Source
@@ -272,7 +272,7 @@ class Sources:
     def is_foreign(self, volume: str) -> bool:
         """Whether a volume is one that no backup can read, because the cluster did not provision it."""
         documents = of_kind(self._backup.objects, "PersistentVolume")
-        return any(each["metadata"]["name"] == volume and not is_provisioned(each) for each in documents)
+        return any(each["metadata"]["name"] == volume and not is_readable(each) for each in documents)
 
     async def of_claim(self, claim: Document) -> Source | None:
         volume, awaited = claim["spec"].get("volumeName"), awaited_backup(claim)

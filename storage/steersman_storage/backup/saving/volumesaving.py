@@ -204,8 +204,8 @@ class VolumeSaver:
         reason = export.plain_reasons.get(volume.name)
         self.progress.begin(f"saving all of {subject}, because {reason}" if reason else f"saving {subject}")
         lineage = export.lineage(volume.name)
-        if not volume.node:
-            lineage = await ancestry.of_shared_copy(self.client, volume.document, self.progress.warn)
+        if not ancestry.has_lineage_on_node(volume):
+            lineage = await ancestry.of_new_copy(self.client, volume.document, self.progress.warn)
         tags = [f"data={volume.data_id}", lineage_tag(lineage), f"{CLUSTER_ID_TAG}={self.cluster_id}"]
         if volume.claim:
             tags.append(f"claim={volume.claim}")

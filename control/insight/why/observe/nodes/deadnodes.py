@@ -8,7 +8,7 @@ from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume
 from steersman_common.nodes.faults import FaultKind, has_fault
 from steersman_common.nodes.recovery import recover_command
-from steersman_common.volumes.local import node_of
+from steersman_common.volumes.local import home_of
 from steersman_common.wellknown import NODE_NOT_READY
 
 
@@ -31,7 +31,7 @@ def is_on_silent_node(pod: Pod) -> bool:
 
 def for_volume(view: View, volume: PersistentVolume) -> Advice | None:
     """Return the remedy for a local volume whose node is silent or was deleted."""
-    if volume.spec.local is None or not (name := node_of(volume)):
+    if volume.spec.local is None or not (name := home_of(volume)):
         return None
     if view.is_missing(Node, "", name):
         return recover(name, f"rejoin node {name}")
@@ -40,7 +40,7 @@ def for_volume(view: View, volume: PersistentVolume) -> Advice | None:
 
 
 def has_volumes(view: View, node: str) -> bool:
-    return any(node_of(volume) == node and volume.status.phase == "Bound" for volume in view.list(PersistentVolume))
+    return any(home_of(volume) == node and volume.status.phase == "Bound" for volume in view.list(PersistentVolume))
 
 
 def has_applications(view: View, node: str) -> bool:

@@ -20,7 +20,7 @@ from steersman.types.storage import PersistentVolume
 from steersman_common.cluster.relocation import FIND_MEMBERS
 from steersman_common.nodes.faults import PRESSURES, Fault, FaultKind, faults_of
 from steersman_common.text.shell import shell_command
-from steersman_common.volumes.local import node_of
+from steersman_common.volumes.local import home_of
 
 
 def examine(view: View, node: Node) -> Iterator[Explanation]:
@@ -92,7 +92,7 @@ def _of_silence(view: View, node: Node) -> tuple[Cause, Remedy]:
 
 def _after_drain(view: View, node: Node) -> Remedy:
     uncordon = advise("uncordon it", "steer uncordon {}", node.name)
-    if any(node_of(volume) == node.name for volume in view.list(PersistentVolume)):
+    if any(home_of(volume) == node.name for volume in view.list(PersistentVolume)):
         move = shell_command("steer volume move --from {}", node.name)
         return replace(uncordon, text=f"to retire it, move its volumes with `{move}`, or else uncordon it")
     return uncordon

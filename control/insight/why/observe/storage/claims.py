@@ -35,7 +35,7 @@ from steersman_common.backups.results import live_copy_problem
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.pods.references import claim_name, claim_names
-from steersman_common.volumes import failover
+from steersman_common.volumes import failover, inplace
 from steersman_common.volumes.data import awaits_acceptance
 from steersman_common.volumes.local import (
     CLASS_MISMATCH,
@@ -44,9 +44,9 @@ from steersman_common.volumes.local import (
     DISK_UNAVAILABLE,
     OTHER_COPY_FOUND,
     PROBLEMS,
+    home_of,
     is_local,
     journal_name,
-    node_of,
 )
 
 CREATE: Final = "create it, or correct the claim name in the pod"
@@ -126,7 +126,7 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
             return cause, deadnodes.recover(node_name) if deadnodes.is_silent(node) else check
         if node.spec.unschedulable:
             remedy = advise("uncordon the node", "steer uncordon {}", node_name)
-            if node_of(volume):
+            if home_of(volume):
                 remedy = advise(
                     "uncordon the node, or move the volume", "steer volume move {}", name, namespace=namespace
                 )
@@ -236,10 +236,10 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
             explanation = replace(explanation, remedy=MOUNT)
         elif problem.type == DATA_MISSING:
             volume = view.get(PersistentVolume, "", claim.spec.volume_name)
-            node = f"node {node_of(volume)}" if volume is not None else "its node"
+            node = f"node {home_of(volume)}" if volume is not None else "its node"
             if volume is not None and (remedy_for_node := deadnodes.for_volume(view, volume)):
                 explanation = replace(explanation, remedy=remedy_for_node)
-                if view.is_missing(Node, "", node_of(volume)):  # the condition's message would repeat the remedy
+                if view.is_missing(Node, "", home_of(volume)):  # the condition's message would repeat the remedy
                     node_is_gone = Cause(
                         "data-missing",
                         "{object} is missing its data: its volume is on {node}, which is not in the cluster",
@@ -318,6 +318,8 @@ def examine_volume(_view: View, volume: PersistentVolume) -> Iterator[Explanatio
     claim_ref = volume.spec.claim_ref
     claim = f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else ""
     match volume.status.phase:
+        case "Released" if inplace.is_in_place(volume.to_dict()):
+            yield Explanation(grade=Grade.FINE, state="refers to a directory that no claim uses now")
         case "Released":
             cause = Cause(
                 "volume-retained",
