@@ -70,6 +70,7 @@ MUTATING: Final[tuple[Step, ...]] = (
     foreignsettings.admit,
     limitranger.admit,
     volumedata.admit_claim,
+    volumedata.admit_limit,
     volumedata.admit_volume,
 )
 # These steps see the document as it will be stored, after the mutating steps and webhooks.
@@ -128,6 +129,7 @@ PLUGINS: Final[Mapping[str, tuple[Step, ...]]] = {
         tracecollectors.validate,
         trashperiod.validate,
         volumedata.admit_claim,
+        volumedata.admit_limit,
         volumedata.admit_volume,
         volumedata.validate,
     ),
@@ -158,6 +160,7 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     imagequota.validate: frozenset((("namespaces", ""),)),
     proxysettings.validate: frozenset((("namespaces", ""), ("configmaps", ""))),
     volumedata.admit_claim: frozenset((_CLAIMS,)),
+    volumedata.admit_limit: frozenset((_CLAIMS,)),
     volumedata.admit_volume: frozenset((("persistentvolumes", ""),)),
     volumedata.validate: frozenset((("persistentvolumes", ""),)),
     trashperiod.validate: frozenset(

@@ -44,6 +44,30 @@ def admit_claim(request: Request, view: View) -> ApiError | None:
     return None
 
 
+def admit_limit(request: Request, view: View) -> ApiError | None:
+    """Keep a claim's limit in a namespace whose storage is limited. A quota counts only the sizes that claims request."""
+    annotations = annotations_of(request.subject)
+    was_unlimited = annotations_of(request.old).get(local.UNLIMITED) == "true"
+    if request.operation == DELETE or annotations.get(local.UNLIMITED) != "true" or was_unlimited:
+        return None
+    if rule := _storage_rule(request.namespace, view):
+        annotations[local.UNLIMITED] = "false"
+        request.warnings.append(f"the claim {request.name} is limited to its size, because of the namespace's {rule}")
+    return None
+
+
+def _storage_rule(namespace: str, view: View) -> str | None:
+    """Name an object that limits how much the claims of a namespace may request."""
+    for quota in view.objects("ResourceQuota", namespace):
+        if any(name.endswith("requests.storage") for name in (quota.get("spec") or {}).get("hard") or ()):
+            return f"ResourceQuota {quota['metadata']['name']}"
+    for limit_range in view.objects("LimitRange", namespace):
+        for limit in (limit_range.get("spec") or {}).get("limits") or ():
+            if limit.get("type") == "PersistentVolumeClaim" and "storage" in (limit.get("max") or ()):
+                return f"LimitRange {limit_range['metadata']['name']}"
+    return None
+
+
 def _whereabouts(trashed: TrashedVolume, view: View) -> str:
     stored_node = view.find("Node", "", trashed.spec.node)
     if trashed.spec.node and not trashed.is_shared and not (stored_node and Node.from_dict(dict(stored_node)).ready):

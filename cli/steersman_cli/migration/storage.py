@@ -185,6 +185,7 @@ def _settings(plan: Plan, claim: Document, volume: Document) -> Settings:
         size_mode=local.WATCHED if was_unlimited else annotations_of(volume).get(local.SIZE, ""),
         reclaim_policy=spec["persistentVolumeReclaimPolicy"],
         own_period=annotations_of(volume).get(PERIOD, ""),
+        is_unlimited=annotations_of(volume).get(local.UNLIMITED) == "true",
     )
     return volumebuilder.inheriting(settings, original)
 

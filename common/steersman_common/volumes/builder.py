@@ -67,6 +67,7 @@ class Settings:
         size_mode: how the capacity is enforced, such as "watched" or "reserved". It is the class's parameter `size`.
         class_period: the class's trash period. The volume records it, because it may outlive the class.
         own_period: the trash period that was set on the volume itself. It overrides the class's, and follows the data.
+        is_unlimited: the claim wants no limit. Only a directory can do without one.
     """
 
     parent: str = local.DEFAULT_PARENT
@@ -77,6 +78,11 @@ class Settings:
     class_period: str = UNSET
     own_period: str = UNSET
     is_replicated: bool = False
+    is_unlimited: bool = False
+
+    @property
+    def has_nominal_size(self) -> bool:
+        return self.is_unlimited and not self.is_replicated and self.size_mode != local.RESERVED
 
     @property
     def has_size_limit(self) -> bool:
@@ -85,7 +91,14 @@ class Settings:
     @property
     def effective_size_mode(self) -> str:
         """A replicated volume is always a disk image, so it cannot be merely watched."""
+        if self.has_nominal_size:
+            return local.WATCHED
         return UNSET if self.is_replicated and self.size_mode == local.WATCHED else self.size_mode
+
+    @property
+    def size_annotations(self) -> dict[str, str]:
+        """The annotations that tell a node how to treat the volume's size. Some values may be UNSET."""
+        return {local.SIZE: self.effective_size_mode, local.UNLIMITED: "true" if self.has_nominal_size else UNSET}
 
 
 def needs_image(settings: Settings, claim_or_volume: Mapping[str, Any]) -> bool:
@@ -118,6 +131,7 @@ def settings_of_volume(volume: Mapping[str, Any]) -> Settings:
         class_period=annotations.get(CLASS_PERIOD, UNSET),
         own_period=annotations.get(PERIOD, UNSET),
         is_replicated=annotations.get(failover.REPLICATED) == "true",
+        is_unlimited=annotations.get(local.UNLIMITED) == "true",
     )
 
 
@@ -168,6 +182,8 @@ def settings_for(
         raise UnsuitableClassError(problem)
     else:
         settings = of_class
+    if annotations_of(claim).get(local.UNLIMITED) == "true" and claim["spec"].get("volumeMode") != "Block":
+        settings = replace(settings, is_unlimited=True)
     if _is_ephemeral(claim):
         return replace(settings, own_period=NO_TRASH)  # it would push real data out of the trash
     return settings
@@ -199,6 +215,7 @@ def inheriting(of_class: Settings, original: Settings) -> Settings:
         size_mode=of_class.size_mode or original.size_mode,
         reclaim_policy=of_class.reclaim_policy if original.reclaim_policy == "Delete" else "Retain",
         own_period=original.own_period,
+        is_unlimited=original.is_unlimited,
     )
 
 
@@ -221,7 +238,7 @@ def build_volume(name: str, request: Document, settings: Settings, node: Node, d
     annotations = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: node.name,
-        local.SIZE: settings.effective_size_mode,
+        **settings.size_annotations,
         CLASS_PERIOD: settings.class_period,
         PERIOD: settings.own_period,
         failover.REPLICATED: "true" if settings.is_replicated else "",

@@ -16,7 +16,8 @@ SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 SIZE: Final = "steersman.io/size"  # annotation of a local volume, from its class's parameter `size`
 WATCHED: Final = "watched"  # value of SIZE: the size is monitored but not enforced
 RESERVED: Final = "reserved"  # value of SIZE: the disk space is always allocated in advance
-UNLIMITED: Final = "steersman.io/unlimited"  # "true" on a claim, and then on its volume: the size is only nominal
+# Annotation of a volume: "true" if its size is only nominal. "true" on a claim sets it, and "false" removes it.
+UNLIMITED: Final = "steersman.io/unlimited"
 IN_PLACE: Final = "steersman.io/in-place"  # annotation of a user's own directory (`inplace`): the node that has it
 COPY_OF: Final = "steersman.io/copy-of"  # annotation of a cloned volume: the path of its source
 FINALIZER: Final = "steersman.io/local-volume"  # keeps a volume until its node has deleted the directory
@@ -97,6 +98,10 @@ def node_of(volume: KubeObject) -> str:
 def home_of(volume: KubeObject) -> str:
     """Like `node_of`, but also for a directory in place. Moves and recoveries take both kinds away from that node."""
     return node_of(volume) or volume.metadata.annotations.get(IN_PLACE, "")
+
+
+def is_unlimited(claim_or_volume: KubeObject) -> bool:
+    return claim_or_volume.metadata.annotations.get(UNLIMITED) == "true"
 
 
 def name_on_node(volume: str) -> str:

@@ -22,6 +22,7 @@ from control.controllers.framework.ownerreferences import add_finalizer, remove_
 from control.controllers.storage.claimstatus import initial_conditions, sync_status
 from control.controllers.storage.provisioning import (
     awaits_shared_storage,
+    changed_limit,
     claim_reference,
     inherited_hold,
     is_copied,
@@ -100,6 +101,9 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
             plan.add(Patch.of(claim, {"metadata": {"annotations": {BIND_COMPLETED: "yes"}}}))
         if claim.status.phase != "Bound":
             _mark_bound(claim, volume, now, plan)
+        elif is_local(volume) and (limit := changed_limit(claim, volume, view.storage_class)):
+            patch: dict[str, Any] = {"metadata": {"annotations": limit}}
+            plan.add(Patch.of(volume, patch, if_unchanged=True), f"{claim.key} asks for another limit")
         elif is_local(volume) and _has_lowered_request(claim, volume):
             patch = {"spec": {"capacity": {"storage": claim.spec.resources.requests["storage"]}}}
             plan.add(Patch.of(volume, patch, if_unchanged=True), f"{claim.key} asks for less after a failed expansion")

@@ -30,8 +30,10 @@ from steersman_common.volumes.local import (
     PROVISIONER,
     SELECTED_NODE,
     SIZE,
+    UNLIMITED,
     WATCHED,
     is_local,
+    is_unlimited,
     name_on_node,
     node_of,
 )
@@ -103,6 +105,7 @@ def _provision_local(
     stays_in_class = original is not None and original.spec.storage_class_name == storage_class.name
     if original is not None and stays_in_class and original.metadata.annotations.get(SIZE) == WATCHED:
         settings = replace(settings, size_mode=settings.size_mode or WATCHED)  # its data may exceed its capacity
+        settings = replace(settings, is_unlimited=settings.is_unlimited or is_unlimited(original))
     document = volumebuilder.build_volume(f"pvc-{claim.uid}", volumebuilder.request_of(claim.to_dict()), settings, node)
     if original is not None:
         document["metadata"]["annotations"][COPY_OF] = str(volumebuilder.path_of(original.to_dict()))
@@ -139,6 +142,26 @@ def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | No
             f"{claim.spec.resources.requests['storage']}"
         )
     return ""
+
+
+def changed_limit(
+    claim: PersistentVolumeClaim, volume: PersistentVolume, storage_class: StorageClass | None
+) -> dict[str, str | None]:
+    """Return the annotations that a volume needs, because its claim has given up its size, or has got one again.
+
+    A claim without the annotation changes nothing: it may be a new claim for data that is far above its nominal size.
+    """
+    wanted = claim.metadata.annotations.get(UNLIMITED)
+    if wanted not in ("true", "false") or is_unlimited(claim) == is_unlimited(volume):
+        return {}
+    settings = replace(volumebuilder.settings_of_volume(volume.to_dict()), is_unlimited=is_unlimited(claim))
+    if volumebuilder.needs_image(settings, volume.to_dict()):
+        return {}
+    if not settings.is_unlimited:
+        of_class = volumebuilder.settings_of_class(storage_class.to_dict()) if storage_class else None
+        is_watched = of_class is not None and of_class.size_mode == WATCHED
+        settings = replace(settings, size_mode=WATCHED if is_watched else volumebuilder.UNSET)
+    return {key: value or None for key, value in settings.size_annotations.items()}
 
 
 def inherited_hold(claim: PersistentVolumeClaim, source: PersistentVolumeClaim | None) -> dict[str, str]:

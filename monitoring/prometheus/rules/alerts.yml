@@ -1065,7 +1065,7 @@ groups:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its space left"
           description: >-
             A full claim's writes fail, or its containers are paused once its disk is nearly full.
-            Delete data, or raise the claim's storage request.
+            Delete data, or raise the claim's storage request. A claim without a limit needs space on its disk.
 
       - alert: KubePersistentVolumeInodesFillingUp
         expr: |

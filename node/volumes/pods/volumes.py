@@ -30,6 +30,7 @@ from node.volumes.pods import kubeletpaths, mountpoints, poddirectories
 from node.volumes.pods.atomicwriter import DATA, copy_out, write_payload
 from node.volumes.pods.served import MountedVolume, ServedVolumes
 from node.volumes.pods.startpins import StartPins
+from node.volumes.records import userdirectories
 from node.volumes.sources import claims, handmade, hostpath
 from node.volumes.space.reservations import KeepFree, ReservationObstacle, keep_all, no_obstacle
 from steersman.types.core import Container, Pod, Volume
@@ -250,6 +251,8 @@ class Volumes:
         if not claims.is_served(volume):
             return volume.host_path is None and volume.image is None
         mounted = self._find(pod, volume)
+        if mounted.use.volume is not None and userdirectories.is_in_place(mounted.use.volume):
+            return False
         modes = mounted.use.volume.spec.get("accessModes", ()) if mounted.use.volume is not None else ()
         return mounted.plugin.source in ("local", "csi") and not any(mode.endswith("Many") for mode in modes)
 

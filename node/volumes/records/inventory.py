@@ -25,7 +25,7 @@ from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.volumes import failover
 from steersman_common.volumes.data import data_id
-from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, LOSS_ACCEPTED, RESERVED, SIZE
+from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, LOSS_ACCEPTED, RESERVED, SIZE, is_unlimited
 
 log = logging.getLogger(__name__)
 
@@ -46,6 +46,8 @@ def description_of(volume: PersistentVolume) -> dict[str, Any]:
         "volumeMode": volume.spec.get("volumeMode", "Filesystem"),
         "accessModes": volume.spec.get("accessModes", ["ReadWriteOnce"]),
     }
+    if is_unlimited(volume):
+        description["unlimited"] = True
     return description | ({"replicated": True} if failover.is_replicated(volume) else {})
 
 

@@ -42,6 +42,7 @@ from steersman_common.volumes.local import (
     RESERVED,
     SIZE,
     is_local,
+    is_unlimited,
 )
 from steersman_common.wellknown import VOLUME_FINALIZER
 
@@ -122,6 +123,11 @@ def size_in_effect(volume: PersistentVolume, disk_size: int) -> int:
     return min(size, quantity.units(volume.metadata.annotations.get(ACTUAL_CAPACITY, size)))
 
 
+def has_no_limit(volume: PersistentVolume) -> bool:
+    """Whether a volume's size means nothing. A disk image keeps its size until it is converted. Raises OSError."""
+    return is_unlimited(volume) and isinstance(layout_of(volume), layouts.Directory)
+
+
 def expected_layout(volume: PersistentVolume, notes: Path) -> str:
     """Return a volume's last known layout (DIRECTORY or IMAGE), or "" if the volume has never had data."""
     try:
@@ -186,9 +192,12 @@ def record_layout(volume: PersistentVolume, notes: Path) -> None:
 def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:
     """Return a volume's usage. Without an enforced limit, its files are counted. Raises OSError."""
     usage = of_file_system(mount_point)
-    if layout_of(volume).enforces_size():
+    if has_no_limit(volume):
+        size = usage.capacity  # that of its disk
+    elif layout_of(volume).enforces_size():
         return usage
-    size = size_in_effect(volume, of_file_system(path_of(volume).parent).capacity)
+    else:
+        size = size_in_effect(volume, of_file_system(path_of(volume).parent).capacity)
     used, inodes = tree_size(mount_point)
     left = max(0, min(size - used, usage.available))
     return dataclasses.replace(usage, capacity=size, used=used, available=left, inodes_used=inodes, enforced=False)

@@ -140,4 +140,6 @@ class LocalPlugin(VolumePlugin):
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         if use.is_block or use.volume is None:
             return None
-        return provisioned.measure(use.volume, place) if is_local(use.volume) else of_file_system(place)
+        if is_local(use.volume) or userdirectories.is_in_place(use.volume):
+            return provisioned.measure(use.volume, place)
+        return of_file_system(place)

@@ -17,6 +17,7 @@ from typing import Final
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.diskimages import diskimage
 from node.volumes.layouts import DiskImage, FileSystemImage, GrowthError, Layout
+from node.volumes.layouts.directory import NO_LIMIT_BYTES
 from node.volumes.margins import margin
 from node.volumes.records import provisioned
 from node.volumes.space.reservations import KeepFree
@@ -35,7 +36,7 @@ def grow(volume: PersistentVolume, keep_free: KeepFree) -> None:
         if obstacle(volume, keep_free):
             return
         layout = provisioned.layout_of(volume)
-        size = provisioned.size_of(volume)
+        size = NO_LIMIT_BYTES if provisioned.has_no_limit(volume) else provisioned.size_of(volume)
         has_to_grow = _is_too_small(volume)
         with attempt(layout, size):
             layout.grow(size)

@@ -213,6 +213,8 @@ async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
         annotations[DATA_ID] = data_id
     if size_mode := orphan.document.get("size"):
         annotations[local.SIZE] = size_mode
+    if orphan.document.get("unlimited"):
+        annotations[local.UNLIMITED] = "true"
     if orphan.document.get("replicated"):
         annotations[failover.REPLICATED] = "true"
     return {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import struct
 from pathlib import Path
 
@@ -10,7 +11,10 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
+from node.volumes.files import quota
+from node.volumes.layouts.directory import NO_LIMIT_BYTES
 from node.volumes.trash import erasure
+from steersman_common.volumes.local import SIZE, UNLIMITED, WATCHED
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk
 from tests.integration.volumes.failoverhosts import needs_btrfs
 
@@ -79,3 +83,25 @@ def test_a_volume_is_deleted_with_the_subvolumes_that_its_pod_has_created(disk: 
     (place / "layer" / "file").touch()
     erasure.delete_volume(use.volume, disk.notes, [])
     assert not place.exists()
+
+
+def test_an_unlimited_volume_is_measured_against_its_disk(disk: Disk) -> None:
+    parent = ext4_disk(disk, 64)
+    use = disk.use("1Mi")
+    use.volume.metadata.annotations.update({SIZE: WATCHED, UNLIMITED: "true"})
+    place = disk.plugin.set_up(use)
+    (place / "rows").write_bytes(b"x" * 4 * MIB)
+    usage, whole = disk.plugin.measure(use, place), shutil.disk_usage(parent)
+    assert (usage.enforced, usage.capacity, usage.used // MIB) == (False, whole.total, 4)
+    assert usage.available > 16 * MIB
+
+
+def test_the_quota_of_an_existing_volume_is_lifted(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    use = disk.use("1Mi")
+    place = disk.plugin.set_up(use)
+    limits = {}
+    monkeypatch.setattr(quota, "is_limited", lambda _: True)
+    monkeypatch.setattr(quota, "limit", limits.__setitem__)
+    use.volume.metadata.annotations.update({SIZE: WATCHED, UNLIMITED: "true"})
+    disk.plugin.refresh(use)
+    assert limits == {place: NO_LIMIT_BYTES}

@@ -27,6 +27,9 @@ from steersman_common.volumes.local import (
     RESIZE_ERROR,
     RESIZE_FAILED,
     SELECTED_NODE,
+    SIZE,
+    UNLIMITED,
+    WATCHED,
     journal_name,
     name_on_node,
 )
@@ -365,3 +368,39 @@ async def test_volume_whose_finalizers_were_all_removed_does_not_go_to_the_trash
     await world.client.delete("persistentvolumeclaims", "data", "default")
     await world.fixpoint()
     assert [*await world.client.list("persistentvolumes"), *await world.client.list("trashedvolumes")] == []
+
+
+async def test_claim_lifts_and_restores_the_limit_of_its_existing_volume(world: Any) -> None:
+    await nodes(world, "n1")
+    await world.apply(storage_class(), claim(), pod_with_volume("db"))
+    await world.fixpoint()
+    for value, expected in (
+        ("true", {SIZE: WATCHED, UNLIMITED: "true"}),
+        (None, {SIZE: WATCHED, UNLIMITED: "true"}),
+        ("false", {}),
+    ):
+        await world.client.patch(
+            "persistentvolumeclaims", "data", {"metadata": {"annotations": {UNLIMITED: value}}}, "default"
+        )
+        await world.fixpoint()
+        (volume,) = await world.client.list("persistentvolumes")
+        annotations = volume["metadata"]["annotations"]
+        assert {key: annotations[key] for key in (SIZE, UNLIMITED) if key in annotations} == expected
+
+
+async def test_storage_quota_keeps_a_claims_limit(world: Any) -> None:
+    await nodes(world, "n1")
+    quota = {
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": {"name": "q"},
+        "spec": {"hard": {"requests.storage": "5Gi"}},
+    }
+    await world.apply(storage_class(), quota)
+    await world.fixpoint()
+    await world.apply(
+        claim() | {"metadata": {"name": "data", "annotations": {UNLIMITED: "true"}}}, pod_with_volume("db")
+    )
+    await world.fixpoint()
+    (volume,) = await world.client.list("persistentvolumes")
+    assert not volume["metadata"]["annotations"].keys() & {SIZE, UNLIMITED}

@@ -17,9 +17,9 @@ from steersman.types import Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.nodes.recovery import recover_command
 from steersman_common.pods.references import claim_names
-from steersman_common.volumes import holds
+from steersman_common.volumes import builder, holds
 from steersman_common.volumes.failover import STALLED
-from steersman_common.volumes.local import DISK_FULL, RESIZE_FAILED, SELECTED_NODE, node_of
+from steersman_common.volumes.local import DISK_FULL, RESIZE_FAILED, SELECTED_NODE, is_unlimited, node_of
 from steersman_common.volumes.room import mebibytes
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
@@ -58,10 +58,31 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
             remedy=restart if pods else "start a pod that uses the claim",
         )
     if not full:
-        return None
+        return _full_disk(view, claim)
     cause = Cause("volume-full", "{object} is {percent}% full", object=Ref.of(claim), percent=percent)
+    if is_unlimited(claim) and (volume := _convertible_volume(view, claim)):
+        text = "delete files, or stop its pods and turn its disk image into a directory, which has no limit"
+        convert = advise(text, "steer volume move {} --to {}", claim.name, node_of(volume), namespace=claim.namespace)
+        return wrong("is running out of space", cause, convert)
     doubled = 2 * quantity.units(claim.spec.resources.requests.get("storage", 0))
     return wrong("is running out of space", cause, _or_expand("delete files", view, claim, doubled))
+
+
+def _convertible_volume(view: View, claim: PersistentVolumeClaim) -> PersistentVolume | None:
+    volume = view.get(PersistentVolume, "", claim.spec.volume_name)
+    return volume if volume is not None and builder.is_convertible(volume.to_dict()) else None
+
+
+def _full_disk(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
+    """Explain a claim without a limit whose disk is nearly full. Its capacity is that of the disk."""
+    usage = view.claim_usage(claim) if is_unlimited(claim) else None
+    if usage is None or usage["enforced"]:
+        return None
+    percent = 100 - usage["availableBytes"] * 100 // max(1, usage["capacityBytes"])
+    if percent < FULL_PERCENT:
+        return None
+    cause = Cause("volume-disk-full", "the disk of {object} is {percent}% full", object=Ref.of(claim), percent=percent)
+    return wrong("is running out of space", cause, FREE_SPACE)
 
 
 def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Explanation]:
