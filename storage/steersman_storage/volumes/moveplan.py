@@ -49,7 +49,7 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
             moving.check_movable(volume)
             if target in _outdated_nodes([volume], nodes):
                 raise VolumeError(TOO_OLD.format(target))
-            check_readable(volume, nodes)
+            check_agent(volume, nodes)
             await usage.check_unused(client, volume)
         except VolumeError as error:
             plan.obstacles.append((volume, str(error)))
@@ -79,7 +79,7 @@ async def plan_moves(client: AsyncClient, volumes: Sequence[Volume], target: str
     return plan
 
 
-def check_readable(volume: Volume, nodes: Mapping[str, Node]) -> None:
+def check_agent(volume: Volume, nodes: Mapping[str, Node]) -> None:
     """Raises VolumeError if a volume's agent is too old to read it."""
     if inplace.is_in_place(volume.document) and (obstacle := inplace.unreadable_message(nodes[volume.node])):
         raise VolumeError(obstacle)

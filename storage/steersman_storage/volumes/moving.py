@@ -31,7 +31,7 @@ from steersman_common.text.shell import shell_command
 from steersman_common.volumes import data as volumedata
 from steersman_common.volumes import failover, inplace, local
 from steersman_common.volumes.copies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
-from steersman_common.volumes.lineage import Lineage, Relation
+from steersman_common.volumes.lineage import Ancestry, Lineage, Relation
 from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
 from steersman_storage.volumes import datacheck, orphaned, placement, rehoming, replacement, standins, transfer, usage
 from steersman_storage.volumes.listing import list_volumes
@@ -42,7 +42,14 @@ DEMOTION_S: Final = 20.0
 
 
 def check_movable(volume: Volume) -> None:
-    """Raises VolumeError unless the volume's data can be moved."""
+    """Raises VolumeError unless the volume's data can be moved to another node."""
+    check_readable(volume)
+    if not volume.node:
+        raise VolumeError(f"{volume.name} is on shared storage, which all nodes can use")
+
+
+def check_readable(volume: Volume) -> None:
+    """Raises VolumeError unless a node can copy the volume's data."""
     if volume.status == ORPHANED:
         raise VolumeError(
             f"{volume.name} is orphaned: first run `{shell_command('steer volume adopt {}', volume.name)}`"
@@ -61,8 +68,6 @@ def check_movable(volume: Volume) -> None:
             raise VolumeError(inplace.unclaimed_message(volume.document))
     elif not volumedata.is_provisioned(volume.document):
         raise VolumeError(f"{volume.name} was not provisioned by the cluster: copy {volume.path} by hand")
-    if not volume.node:
-        raise VolumeError(f"{volume.name} is on shared storage, which all nodes can use")
 
 
 async def move(client: AsyncClient, volume: Volume, target: Node, progress: Progress) -> None:
@@ -228,8 +233,21 @@ async def _copy(client: AsyncClient, volume: Volume, target: str, progress: Prog
 
         progress.begin(f"moving {volume.claim or volume.name} from {volume.node} to {target}")
         return await transfer.import_volume(
-            client, target, volume.document, archive(), progress, overwrite=False, lineage=export.lineage(volume.name)
+            client,
+            target,
+            volume.document,
+            archive(),
+            progress,
+            overwrite=False,
+            lineage=lineage_of_copy(volume, export),
         )
+
+
+def lineage_of_copy(volume: Volume, export: transfer.Export) -> str:
+    """Return the lineage of an exported volume. If its node keeps none, the PersistentVolume may have one."""
+    if volume.node and local.IN_PLACE not in annotations_of(volume.document):
+        return export.lineage(volume.name)
+    return Lineage(Ancestry.of(annotations_of(volume.document)).versions).text
 
 
 async def _own_copy(client: AsyncClient, volume: Volume, node: str) -> None:

@@ -13,6 +13,7 @@ import pytest
 from lab.restrictions import BACKUP_DIRECTORY
 from steersman.types import Node
 from steersman_common.volumes import inplace
+from tests.e2e.advice import follow
 from tests.e2e.raised import BUSYBOX, Lab, eventually, own_topology
 
 pytestmark = [pytest.mark.suite("backup"), pytest.mark.timeout(900)]
@@ -131,6 +132,7 @@ COMMANDS: dict[str, Callable[[Project], None]] = {
     "overwrite": overwrite,
     "overwrite-elsewhere": lambda project: overwrite(project, "--to", OTHER),
     "move": move,
+    "move-to-class": lambda project: move(project, "--class", "replicated", "--size", "64Mi"),
     "restore-namespace": restore_namespace,
 }
 
@@ -158,14 +160,23 @@ def test_restore_without_overwrite_keeps_using_the_directory(project: Project) -
     project.lab.client.delete("namespaces", "copy")
 
 
-def test_restore_of_the_cluster_replaces_a_missing_directory(project: Project) -> None:
+@pytest.mark.parametrize("scope", ["claim", "cluster"])
+def test_restore_replaces_a_missing_directory(project: Project, scope: str) -> None:
     project.scale(0)
     project.change("rm -r data")
     project.scale(1)
     assert project.listed()["status"] == "Missing"
-    eventually(lambda: "steer backup restore --claim" in project.lab.run("why", "-n", project.name).stdout, "advice")
+    eventually(
+        lambda: "steer backup restore --claim" in project.lab.run("why", "deployment/db", "-n", project.name).stdout,
+        "advice",
+    )
 
-    project.restore("--keep-changes")
+    if scope == "claim":
+        follow(
+            project.lab, project.lab.run("volume", "list").stderr, "volumes.inplace: steer backup restore --claim {}"
+        )
+    else:
+        project.restore("--keep-changes")
     assert project.rows() == SAVED
 
 
@@ -175,9 +186,9 @@ def test_deleting_the_claim_and_its_volume_keeps_the_directory(project: Project)
     project.lab.steer("delete", "pvc", "data", "-n", project.name)
     eventually(lambda: "Released" in project.lab.steer("get", "pv", volume), "the release")
     project.back_up()
-    assert "keeps the directory" in project.lab.run("volume", "delete", volume, "--yes").stderr
+    refusal = project.lab.run("volume", "delete", volume, "--yes").stderr
     project.lab.client.patch("persistentvolumes", volume, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
-    project.lab.steer("delete", "pv", volume)
+    follow(project.lab, refusal, "volumes.inplace: steer delete pv {}")
 
 
 def test_recovery_starts_the_application_on_another_node(project: Project) -> None:
@@ -189,7 +200,7 @@ def test_recovery_starts_the_application_on_another_node(project: Project) -> No
     lab.command("kill", HOME)
     try:
         lab.wait(Node, HOME, lambda node: not node.ready)
-        assert f"steer node recover {HOME}" in lab.run("why", "-n", project.name).stdout
+        assert f"steer node recover {HOME}" in lab.run("why", "deployment/db", "-n", project.name).stdout
         lab.steer("node", "recover", HOME, "--yes")
         assert project.rows() == ["scheduled", *SAVED[1:]]
         assert project.listed()["node"] == OTHER

@@ -32,6 +32,7 @@ from steersman_common.volumes.listing import MISSING, Listing, Volume
 from steersman_common.volumes.trash import NAMESPACE_UID, PERIOD, read_settings
 from steersman_storage.volumes import (
     adoption,
+    classchange,
     datacheck,
     deletionchecks,
     hints,
@@ -341,14 +342,18 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
 @click.option(
     "--to", "target", default="", metavar="NODE", help="The new node.  [default: one on which the pods can run]"
 )
+@click.option("--class", "storage_class", default="", metavar="CLASS", help="The claims' new storage class.")
+@click.option("--size", default="", callback=_size, help="With --class: the new size.  [default: the claim's]")
 @format_option
 @click.pass_obj
 @on_interrupt(
     "No data was lost: each volume is complete in its old place or in its new place. `steer volume list` shows where, and "
     "any orphaned copy. Run the command again to move the rest."
 )
-def move(session: Session, names: tuple[str, ...], source: str, target: str, output: str) -> None:
-    """Move volumes with their data to another node. The claims stay as they are.
+def move(
+    session: Session, names: tuple[str, ...], source: str, target: str, storage_class: str, size: str, output: str
+) -> None:
+    """Move volumes with their data to another node, or to another storage class. The claims keep their names.
 
     No pod may use the volumes meanwhile. If one does, the command says how to stop it without deleting its claim. Move
     all claims of a pod together. Without --to, they go to a node on which the pod can be scheduled, and nothing moves
@@ -357,14 +362,27 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
     A disk image becomes a directory, unless the volume is reserved, replicated or a block volume. To convert it where
     it is, name its own node with --to. That node's disk needs space for a copy of the files.
 
+    With --class, the data stays on its node unless you add --to, and that disk needs space for a copy too.
+
+    The directory of a Compose bind mount is only read. Its claim gets a volume of its own, and the directory stays.
+
     \b
     Examples:
       steer volume move data-db-0 --to node-2
       steer volume move --from node-1
+      steer volume move data -n shop --class replicated --size 20Gi
     """
+    if size and not storage_class:
+        raise click.UsageError("--size needs --class. To expand a claim, raise its request with `steer patch pvc`")
+    if storage_class:
+        if source or not names:
+            raise click.UsageError("with --class, name the claims to move, and no node with --from")
+        _change_class(session, names, classchange.Request(storage_class, size or None, target or None), output)
+        return
     if bool(names) == bool(source):
         raise click.UsageError("name the claims to move, or a node with --from")
     with transfer_progress() as progress:
+        session.run(lambda client: classchange.resume(client, names, session.namespace, progress))
         resumed = session.run(lambda client: moving.resume(client, names, session.namespace, source, progress))
     listing = _listing(session, source)
     volumes = listing.volumes
@@ -422,6 +440,34 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
             click.echo(f"No local volumes found on {source}.", err=True)
     for report in result["failed"]:
         print_line(f"error: moving {report['claim'] or report['volume']} failed: {report['reason']}", err=True)
+    sys.exit(1 if result["failed"] else 0)
+
+
+def _change_class(session: Session, names: tuple[str, ...], request: classchange.Request, output: str) -> None:
+    result: dict[str, list[dict[str, str]]] = {"moved": [], "unchanged": [], "failed": []}
+
+    async def change_all(client: AsyncClient) -> None:
+        with transfer_progress() as progress:
+            await moving.resume(client, names, session.namespace, "", progress)
+            await classchange.resume(client, names, session.namespace, progress)
+            volumes = (await list_volumes(client)).volumes
+            selected = [orphaned.select(volumes, name, session.namespace, orphans_first=False) for name in names]
+            for entry in {entry.name: entry for entry in selected}.values():
+                report = {"claim": entry.claim, "class": request.storage_class}
+                try:
+                    node = await classchange.change(client, entry, request, progress)
+                    result["moved" if node else "unchanged"].append(report)
+                except orphaned.VolumeError as error:
+                    result["failed"].append(report | {"reason": str(error)})
+
+    session.run(change_all)
+    if output in DATA_FORMATS:
+        print_data(output, result)
+    else:
+        for report in (*result["moved"], *result["unchanged"]):
+            print_line(f"claim {report['claim']} has the class {report['class']}")
+    for report in result["failed"]:
+        print_line(f"error: moving {report['claim']} failed: {report['reason']}", err=True)
     sys.exit(1 if result["failed"] else 0)
 
 
