@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
+from contextlib import suppress
 from typing import Final
 
 from steersman import quantity
 from steersman.document import Document
 from steersman_cli.compose.conversion.notes import Notes
+from steersman_cli.compose.loading.project import ProjectError
+from steersman_common.volumes.classes import class_name
 from steersman_common.volumes.local import UNLIMITED
 
 NOMINAL_SIZE: Final = "10Gi"  # Kubernetes requires a size, also of a claim that has no limit
+MIN_SIZE_BYTES: Final = 1_000_000  # a smaller number is meant as gigabytes, as some plug-ins take it
+_DOCKER_SIZE: Final = re.compile(r"([0-9.]+)([mgt]|[kKmMgGtT]i?[bB])")
+_CLASS_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 
 # NFS options that only tune a mount. Others, such as sec, noexec and port, restrict it or are needed for it to work.
 _NFS_TUNING: Final = frozenset(
@@ -42,25 +49,59 @@ _NFS_TUNING: Final = frozenset(
 
 
 def set_storage(claim: Document, volume: Document | None, existing: Document | None) -> None:
-    """Give a claim's manifest its spec, and the annotations that go with it. An existing claim cannot shrink.
+    """Give a claim's manifest its spec, and the annotations that go with it. Raises ProjectError.
 
-    `volume` is the entry of the file's `volumes`, or None for an anonymous volume or a bind mount.
+    `volume` is the entry of the file's `volumes`, or None for an anonymous volume or a bind mount. A claim cannot
+    shrink within its class.
     """
-    stated_size = ((volume or {}).get("driver_opts") or {}).get("size")
-    size = str(stated_size or NOMINAL_SIZE)
-    if existing is not None:
+    name, storage_class = claim["metadata"]["name"], _class_of(volume or {})
+    stated_size = _size_of(volume or {}, name)
+    if storage_class and not stated_size:
+        raise ProjectError(
+            f"the volume {name} has `driver: {storage_class}`, which names a storage class, and needs a size: add "
+            "`driver_opts: {size: 20Gi}`. Docker's volume plug-ins are not supported"
+        )
+    size = stated_size or NOMINAL_SIZE
+    if existing is not None and storage_class in (None, class_name(existing)):
         size = max(size, str(existing["spec"]["resources"]["requests"]["storage"]), key=quantity.units)
-    if not stated_size:
-        claim["metadata"].setdefault("annotations", {})[UNLIMITED] = "true"
+    claim["metadata"].setdefault("annotations", {})[UNLIMITED] = "false" if stated_size else "true"
     claim["spec"] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
+    if storage_class:
+        claim["spec"]["storageClassName"] = storage_class
+
+
+def _size_of(volume: Document, name: str) -> str | None:
+    """Return a volume's stated size as a quantity. Docker's 500m would be half a byte. Raises ProjectError."""
+    stated = (volume.get("driver_opts") or {}).get("size")
+    if stated is None or stated == "":
+        return None
+    size = str(stated)
+    if match := _DOCKER_SIZE.fullmatch(size):
+        size = f"{match[1]}{match[2][0].upper()}i"
+    with suppress(ValueError):
+        if quantity.parse(size) >= MIN_SIZE_BYTES:
+            return size
+    raise ProjectError(
+        f"the volume {name} has the size {stated}: write one of at least 1Mi with its unit, such as 20Gi"
+    )
+
+
+def _class_of(volume: Document) -> str | None:
+    """Return the storage class that a volume's driver names. None stands for the cluster's default class."""
+    driver = str(volume.get("driver") or "local")
+    has_other_options = bool((volume.get("driver_opts") or {}).keys() - {"size"})
+    is_class = driver != "local" and _CLASS_NAME.fullmatch(driver) and not has_other_options
+    return driver if is_class else None
 
 
 def mount_of(volume: Document, notes: Notes, claim: str, existing: Collection[str]) -> Document | None:
     """Translate a volume's `driver_opts` to keys that override a service's mount. Returns None for an ordinary claim."""
-    if volume.get("driver", "local") != "local":
-        notes.leave_out(
-            "volume plug-ins are not supported, so the data is stored in an ordinary claim", "driver", unsafe=True
+    if (volume.get("driver") or "local") != "local" and not _class_of(volume):
+        reason = (
+            "volume plug-ins are not supported, so the data is stored in an ordinary claim. A driver can name a storage "
+            "class, whose only option is size"
         )
+        notes.leave_out(reason, "driver", unsafe=True)
         return None
     options = {key: str(value) for key, value in (volume.get("driver_opts") or {}).items() if key != "size"}
     if not options:
