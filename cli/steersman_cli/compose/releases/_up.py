@@ -18,6 +18,7 @@ from steersman_cli.compose.releases import (
     _adoption,
     _agents,
     _checks,
+    _classes,
     _contents,
     _existingdata,
     _failure,
@@ -140,6 +141,7 @@ class Up:
         await _checks.unsaved_data(target.client, conversion, {name: existing[name] for name in names}, renewed)
         documents = [document for name in self._order for document in reversed(conversion.services[name])]
         _checks.owners(target, documents, existing)
+        await _classes.check(target, conversion.shared)
         await _adoption.check(target, conversion)
         await _agents.check(target.client, conversion, self._released)
         await _ports.check_closing(target.client, conversion, self._released, target.objects.live, existing)
