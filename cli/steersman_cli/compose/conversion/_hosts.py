@@ -1,23 +1,26 @@
-"""Converts a service's `x-ports`, in Uncloud's syntax, to objects that publish it under host names with HTTPS. Pure.
+"""Converts a service's `x-ports` to objects that publish it under host names with HTTPS.
 
 Each host gets an Ingress and a certificate of its own, so that a host which is refused or has no DNS record affects no
 other. The Ingresses lead to a second Service, which has only the ready pods.
 
 The Ingresses hold requests. After `stop`, requests get 503 at once, but with `mode: global` only when the limit is over.
 
-What we cannot publish exactly as the file asks is not published at all.
+What we cannot publish exactly as the file asks is not published at all. A restriction covers its whole host, whichever
+entry has it, and also if that entry's service is inactive. So a host is not published while an entry that may restrict
+it has a mistake.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _isolation
+from steersman_cli.compose.conversion import _ingresses, _isolation, _logins, _xports
 from steersman_cli.compose.conversion._claims import SERVICE, object_name
 from steersman_cli.compose.conversion._isolation import Labelled
+from steersman_cli.compose.conversion._xports import INGRESS_PREFIX, Host
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_cli.compose.loading.project import CADDY_KEY, PORTS_KEY, Project
 from steersman_common.annotations import ACME_ENABLED
@@ -27,10 +30,6 @@ from steersman_common.network.ingressproxy import POD_LABELS
 from steersman_common.pods.compose import HOSTS_SUFFIX
 from steersman_common.wellknown import FORCE_SSL_REDIRECT, NAMESPACE_NAME_LABEL
 
-INGRESS_PREFIX: Final = "x-ports."  # followed by the host
-_MAX_HOST_LENGTH: Final = 253 - len(INGRESS_PREFIX)
-_LABEL: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
-_PORT: Final = re.compile(r"[0-9]{1,5}")
 _PROXIES: Final = {
     "namespaceSelector": {"matchLabels": {NAMESPACE_NAME_LABEL: "ingress-nginx"}},
     "podSelector": {"matchLabels": POD_LABELS},
@@ -44,67 +43,149 @@ _UNCONFIRMED: Final = (
     "an earlier version of steer started this project, and did not publish it. To make it public, run `steer compose up "
     "--publish` once"
 )
+_EVERY_HOST: Final = "*"
 
 
-class Host(NamedTuple):
-    name: str
-    port: int  # of the container
+@dataclass(frozen=True, slots=True)
+class Publication:
+    """What a project's `x-ports` publish.
+
+    Attributes:
+        hosts: by service. Each has the restrictions of its whole host.
+        ports: by service, the entries that stand for `ports`.
+        logins: the Secrets of the hosts' logins.
+    """
+
+    hosts: dict[str, list[Host]] = field(default_factory=dict)
+    ports: dict[str, list[Document]] = field(default_factory=dict)
+    logins: dict[str, Document] = field(default_factory=dict)
+
+    def added_to(self, project: Project) -> Project:
+        """Return the project with the further `ports`."""
+        for name, ports in self.ports.items():
+            project = project.with_service(name, ports=[*(project.services[name].get("ports") or ()), *ports])
+        return project
 
 
-def parse(entry: object) -> Host:
-    """Read HOST:PORT/https. The protocol is optional, and 443 may stand before the port. Raises ValueError."""
-    if not isinstance(entry, str):
-        raise ValueError("write each entry as app.example.com:8000/https")
-    if "@" in entry:
-        raise ValueError("@host is not supported: use `ports`")
-    address, _, protocol = entry.partition("/")
-    if protocol not in ("", "https"):
-        raise ValueError("only https is supported: use `ports` for other protocols")
-    *front, port = address.split(":")
-    if not front or not front[0] or _PORT.fullmatch(front[0]):
-        raise ValueError("it needs a host name, as in app.example.com:8000/https")
-    host, *published = front
-    if published not in ([], ["443"]):
-        raise ValueError("a host is published only on port 443")
-    if not _PORT.fullmatch(port) or not 0 < int(port) < 1 << 16:
-        raise ValueError("the container's port must be a number from 1 to 65535")
-    labels = host.lower().split(".")
-    is_name = len(labels) > 1 and all(map(_LABEL.fullmatch, labels)) and not labels[-1].isdecimal()
-    if not is_name or len(host) > _MAX_HOST_LENGTH:
-        raise ValueError("the host must be a DNS name such as app.example.com, without a wildcard")
-    return Host(host.lower(), int(port))
-
-
-def plan(project: Project, notes: Mapping[str, Notes], *, confirmed: bool) -> dict[str, list[Host]]:
-    """Return the hosts of each service, and note what is not published.
+def plan(project: Project, notes: Mapping[str, Notes], labelled: Labelled, *, confirmed: bool) -> Publication:
+    """Decide what is published, and note what is not.
 
     Until the user has `confirmed`, nothing is published and nothing is refused, because earlier versions ignored the keys.
     """
-    entries = {name: service[PORTS_KEY] for name, service in project.services.items() if service.get(PORTS_KEY)}
-    with_caddy = [name for name, service in project.all_services.items() if service.get(CADDY_KEY)]
-    for name in notes.keys() & with_caddy:
-        notes[name].leave_out("Caddy's configuration is not supported: use an Ingress", CADDY_KEY)
-    taken: dict[str, str] = {}
-    hosts: dict[str, list[Host]] = {}
-    for name, listed in entries.items():
-        problems = []
-        if with_caddy:
-            location = project.line("services", with_caddy[0], CADDY_KEY)
-            where = f"service {with_caddy[0]}{location and f' ({location})'}"
-            problems.append(f"nothing is published, because the {CADDY_KEY} of {where} may restrict access")
-        elif obstacle := _obstacle(project, name):
-            problems.append(obstacle)
-        else:
-            hosts[name], problems = _hosts_of(name, listed, taken)
-        for problem in problems:
+    planner = _Planner(project, labelled)
+    for name, service in project.services.items():
+        if service.get(CADDY_KEY):
+            notes[name].leave_out("Caddy's configuration is not supported: use the long form of x-ports", CADDY_KEY)
+        for problem in dict.fromkeys(planner.publish(name)):
             notes[name].leave_out(problem, PORTS_KEY, unsafe=confirmed)
-        if hosts.get(name) and not confirmed:
+        if not confirmed and name in (*planner.publication.hosts, *planner.publication.ports):
             notes[name].leave_out(_UNCONFIRMED, PORTS_KEY)
-    return hosts if confirmed else {}
+        for difference in planner.inherited(name) if confirmed else ():
+            notes[name].change(difference, PORTS_KEY)
+    return planner.publication if confirmed else Publication()
 
 
-def _obstacle(project: Project, name: str) -> str:
-    """Say why no visitor may reach a service, or return ""."""
+class _Planner:
+    """Reads the entries of all services first, because any of them may restrict a host of another."""
+
+    def __init__(self, project: Project, labelled: Labelled) -> None:
+        self.publication = Publication()
+        self._project = project
+        self._labelled = labelled
+        self._entries: dict[str, list[Host | Document]] = {}  # the valid ones, by service
+        self._mistakes: dict[str, list[str]] = {}  # by service
+        self._doubts: dict[str, str] = {}  # by host: why its restrictions are unknown
+        self._restricted: dict[str, Host] = {}  # by host: `allow` and `login` are the whole host's
+        self._secrets: dict[str, Document] = {}  # by login
+        self._taken: dict[tuple[str, str], tuple[str, int]] = {}  # the service and port of each host and path
+        for name, service in project.all_services.items():
+            self._read(name, service)
+
+    def _read(self, name: str, service: Document) -> None:
+        entries, mistakes = self._entries.setdefault(name, []), self._mistakes.setdefault(name, [])
+        if service.get(CADDY_KEY):
+            self._doubt(_EVERY_HOST, name, CADDY_KEY)
+        listed = service.get(PORTS_KEY) or []
+        if not isinstance(listed, list):
+            mistakes.append("it must be a list, such as [app.example.com:8000/https]")
+            if isinstance(listed, dict):
+                self._doubt(_EVERY_HOST, name, PORTS_KEY)
+            return
+        for entry in listed:
+            try:
+                parsed = _xports.parse(entry)
+                if isinstance(parsed, Host):
+                    self._restrict(parsed)
+                entries.append(parsed)
+            except ValueError as error:
+                title = repr(entry)
+                if isinstance(entry, dict):  # it may hold a password by mistake
+                    host = _host_in(entry)
+                    self._doubt(host or _EVERY_HOST, name, PORTS_KEY)
+                    title = host or "an entry"
+                mistakes.append(f"{title} is not published: {error}")
+
+    def _doubt(self, host: str, service: str, key: str) -> None:
+        location = self._project.line("services", service, key)
+        self._doubts.setdefault(
+            host, f"the {key} of service {service}{location and f' ({location})'} may restrict access"
+        )
+
+    def _restrict(self, host: Host) -> None:
+        """Add an entry's restrictions to those of its host. Raises ValueError."""
+        known = self._restricted.get(host.name, host)
+        for key, own, other in (("allow", host.allow, known.allow), ("login", host.login, known.login)):
+            if own and other and own != other:
+                raise ValueError(f"another entry gives this host another {key}, but each covers the whole host")
+        if host.login and host.login not in self._secrets:
+            definitions = self._project.document.get("secrets") or {}
+            self._secrets[host.login] = _logins.secret(host.login, definitions, self._labelled)
+        self._restricted[host.name] = host._replace(allow=host.allow or known.allow, login=host.login or known.login)
+
+    def publish(self, name: str) -> Iterator[str]:
+        """Add a service's entries to the publication, and yield why some are not published."""
+        yield from self._mistakes[name]
+        if self._entries[name] and (obstacle := _obstacle(self._project, name)):
+            yield obstacle
+            return
+        for entry in self._entries[name]:
+            if not isinstance(entry, Host):
+                self.publication.ports.setdefault(name, []).append(entry)
+            elif problem := self._add_host(name, entry):
+                yield f"{entry.name}{entry.path.rstrip('/')} is not published, because {problem}"
+
+    def _add_host(self, name: str, host: Host) -> str | None:
+        """Return why a host cannot be published, or else add it."""
+        if doubt := self._doubts.get(host.name) or self._doubts.get(_EVERY_HOST):
+            return doubt
+        if taken := self._taken.get((host.name, host.path)):
+            return None if taken == (name, host.port) else f"it already leads to port {taken[1]} of service {taken[0]}"
+        self._taken[host.name, host.path] = (name, host.port)
+        whole = self._restricted[host.name]
+        self.publication.hosts.setdefault(name, []).append(host._replace(allow=whole.allow, login=whole.login))
+        if whole.login:
+            self.publication.logins[whole.login] = self._secrets[whole.login]
+        return None
+
+    def inherited(self, name: str) -> Iterator[str]:
+        """Name the restrictions that a service's paths have only because of another path."""
+        written = [entry for entry in self._entries[name] if isinstance(entry, Host)]
+        for host in self.publication.hosts.get(name, ()):
+            own = [entry for entry in written if (entry.name, entry.path) == (host.name, host.path)]
+            for key in ("allow", "login"):
+                if getattr(host, key) and not any(getattr(entry, key) for entry in own):
+                    yield f"the {key} of another path covers all of {host.name}, including {host.path}"
+
+
+def _host_in(entry: Document) -> str | None:
+    try:
+        return _xports.host_name(entry.get("host"))
+    except ValueError:
+        return None
+
+
+def _obstacle(project: Project, name: str) -> str | None:
+    """Say why no visitor may reach a service."""
     service = project.services[name]
     networks = set(service.get("networks") or ())
     if networks and networks == _isolation.internal_networks(project.document, networks):
@@ -113,27 +194,7 @@ def _obstacle(project: Project, name: str) -> str:
         return f"the service uses the network of {owner}: move {PORTS_KEY} there"
     if service.get("network_mode") == "none":
         return "a service without a network cannot be published"
-    return ""
-
-
-def _hosts_of(name: str, entries: object, taken: dict[str, str]) -> tuple[list[Host], list[str]]:
-    """Return a service's hosts, and the problems of its other entries. `taken` has the service of each host so far."""
-    if not isinstance(entries, list):
-        return [], ["it must be a list, such as [app.example.com:8000/https]"]
-    hosts: list[Host] = []
-    problems = []
-    for entry in entries:
-        try:
-            host = parse(entry)
-        except ValueError as error:
-            problems.append(f"{entry!r} is not published: {error}")
-            continue
-        if host.name not in taken:
-            taken[host.name] = name
-            hosts.append(host)
-        elif host not in hosts:
-            problems.append(f"{entry!r} is not published: the host already leads to service {taken[host.name]}")
-    return hosts, problems
+    return None
 
 
 def backend_name(service: str) -> str:
@@ -150,7 +211,7 @@ def secret_of(host: str) -> str:
 
 
 def objects(name: str, hosts: list[Host], selector: Document, labelled: Labelled, *, isolated: bool) -> list[Document]:
-    """Build the Service, the policy that admits the proxies if the service is `isolated`, and the Ingresses."""
+    """Build the Service, the policy that admits the proxies if the service is `isolated`, and its shares of Ingresses."""
     if not hosts:
         return []
     ports = sorted({host.port for host in hosts})
@@ -162,7 +223,7 @@ def objects(name: str, hosts: list[Host], selector: Document, labelled: Labelled
         rule = {"from": [_PROXIES], "ports": [{"port": port, "protocol": "TCP"} for port in ports]}
         policy["spec"] = {"podSelector": {"matchLabels": selector}, "policyTypes": ["Ingress"], "ingress": [rule]}
         documents.append(policy)
-    return [*documents, *(_ingress(name, host, labelled) for host in hosts)]
+    return [*documents, *_ingresses.joined(_ingress(name, host, labelled) for host in hosts).values()]
 
 
 def _ingress(name: str, host: Host, labelled: Labelled) -> Document:
@@ -170,9 +231,11 @@ def _ingress(name: str, host: Host, labelled: Labelled) -> Document:
     ingress["metadata"]["labels"][SERVICE] = name
     ingress["metadata"]["annotations"] = dict(_ANNOTATIONS)
     backend = {"service": {"name": backend_name(name), "port": {"number": host.port}}}
+    path = {"path": host.path, "pathType": "Prefix", "backend": backend}
     ingress["spec"] = {
         "ingressClassName": CLASS,  # another controller would ignore the redirect
         "tls": [{"hosts": [host.name], "secretName": secret_of(host.name)}],
-        "rules": [{"host": host.name, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}],
+        "rules": [{"host": host.name, "http": {"paths": [path]}}],
     }
-    return ingress
+    login = _logins.secret_name(host.login) if host.login else None
+    return _ingresses.restricted(ingress, _ingresses.Restrictions(host.allow, login))

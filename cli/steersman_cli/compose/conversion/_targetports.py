@@ -22,7 +22,7 @@ def name_targets(service: str, parts: Iterable[Document], hosts: Sequence[_hosts
     A name says who connects, because that stays when the number changes. If all hosts lead to one port, they share
     a name, so that another host needs no new container.
     """
-    first_hosts = {host.port: host.name for host in sorted(hosts, reverse=True)}
+    first_hosts = {host.port: host.name + host.path.rstrip("/") for host in sorted(hosts, reverse=True)}
     container_ports = []
     for part in parts:
         if part["kind"] != "Service" or len(part["spec"]["ports"]) > MAX_NAMED_PORTS:

@@ -36,6 +36,7 @@ from steersman_cli.compose.conversion import (
     _colocation,
     _definitions,
     _hosts,
+    _ingresses,
     _isolation,
     _keys,
     _sharing,
@@ -94,7 +95,8 @@ class Conversion:
     @property
     def documents(self) -> list[Document]:
         """All objects, in the order in which they can be applied."""
-        return [*self.shared, *(cronjobs.nested(document) for name in self.order for document in self.services[name])]
+        of_services = (cronjobs.nested(document) for name in self.order for document in self.services[name])
+        return _ingresses.with_joined([*self.shared, *of_services])
 
 
 def convert(
@@ -139,8 +141,8 @@ def convert(
     order = project.with_dependencies(project.services)
     notes = {name: Notes(name) for name in project.services}
     sharing = _sharing.plan(project)
-    hosts = _hosts.plan(project, notes, confirmed=publish)
-    project = _definitions.effective(project, sharing, notes)
+    publication = _hosts.plan(project, notes, labelled, confirmed=publish)
+    project = _definitions.effective(publication.added_to(project), sharing, notes)
 
     site = Site(is_lab=local, node=node, nodes=nodes)
     storage = Storage(
@@ -163,7 +165,7 @@ def convert(
         labelled=labelled,
         storage_objects=storage.objects,
         digests=built or {},
-        hosts=hosts,
+        hosts=publication.hosts,
         allowed_sysctls=allowed_sysctls,
         local=local,
     )
@@ -177,7 +179,7 @@ def convert(
             obstacles.setdefault(name, obstacle)
     return Conversion(
         namespace=namespace,
-        shared=(*storage.objects, *policies),
+        shared=(*storage.objects, *publication.logins.values(), *policies),
         services=services,
         order=order,
         left_out=tuple((finding.path, finding.reason) for finding in findings if finding.ignored),

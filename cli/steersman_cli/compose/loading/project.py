@@ -208,6 +208,7 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
         project = _expanded(project, named, lambda services: compose.config_with(services, files, profiles))
     except _uncloud.DefinitionError as error:
         raise ProjectError(_at(project.line(*error.path), str(error))) from None
+    _add_login_secrets(project.document, project.all_services.values(), text)
     return _with_secret_values(project, text, compose)
 
 
@@ -241,6 +242,16 @@ def _with_secret_values(project: Project, unresolved_yaml: str, compose: _runner
     variables = compose.variables(names, project.files)
     services = {name: _uncloud.with_secret_values(each, secrets, variables) for name, each in project.services.items()}
     return replace(project, document=project.document | {"services": services})
+
+
+def _add_login_secrets(document: dict[str, Any], services: Iterable[dict[str, Any]], unresolved_yaml: str) -> None:
+    """Add the secrets that a `login` in `x-ports` names. The document lacks those that no service mounts."""
+    lists = [service[PORTS_KEY] for service in services if isinstance(service.get(PORTS_KEY), list)]
+    logins = [entry["login"] for entries in lists for entry in entries if isinstance(entry, dict) and "login" in entry]
+    if logins:
+        secrets = _runner.parsed(unresolved_yaml).get("secrets") or {}
+        named = {name: secret for name, secret in secrets.items() if name in logins}
+        document["secrets"] = named | (document.get("secrets") or {})
 
 
 def _enabled_profiles(profiles: Sequence[str], named: Sequence[str], services: dict[str, Any]) -> list[str]:
