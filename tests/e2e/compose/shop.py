@@ -5,6 +5,7 @@ Each release has its number in its image and in its config, and its page shows b
 
 from __future__ import annotations
 
+import base64
 import http.client
 import itertools
 import shutil
@@ -96,8 +97,13 @@ class Shop:
         self.lab.run(*self.command, "exec", "-T", "web", "kill", "1")
         eventually(lambda: restarts() > before, "the container has restarted")
 
-    def request(self, path: str = "/", body: str | None = None, *, node: int = 0, port: int = 443) -> tuple[int, str]:
-        """Return the status and the text of a node's answer, or 0 and the error."""
+    def request(
+        self, path: str = "/", body: str | None = None, *, node: int = 0, port: int = 443, login: str | None = None
+    ) -> tuple[int, str]:
+        """Return the status and the text of a node's answer, or 0 and the error. `login` is USER:PASSWORD."""
+        headers = {"Host": self.host}
+        if login is not None:
+            headers["Authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
 
         def ask() -> tuple[int, str]:
             enter_network(self.lab.topology.switch)
@@ -106,7 +112,7 @@ class Shop:
                 connection.connect()
                 if port == 443:
                     connection.sock = self.tls.wrap_socket(connection.sock, server_hostname=self.host)
-                connection.request("GET" if body is None else "POST", path, body, {"Host": self.host})
+                connection.request("GET" if body is None else "POST", path, body, headers)
                 answer = connection.getresponse()
                 return answer.status, answer.read().decode().strip()
             except (OSError, http.client.HTTPException) as error:

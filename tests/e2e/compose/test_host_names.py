@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from control.ca.certificates import CertificateAuthority
+from node.envoy.passwords import apache_md5
 from steersman.clock import SystemClock
 from tests.e2e.compose.shop import Shop, page
 from tests.e2e.labs import raised
@@ -22,6 +23,17 @@ services:
   web: {networks: [front, back]}
   migrate: {networks: [back]}
 networks: {front: {}, back: {internal: true}}
+"""
+RESTRICTED = """\
+services:
+  api:
+    image: busybox
+    init: true
+    command: [sh, -c, "mkdir -p /www/api; echo api >/www/api/index.html; exec httpd -f -p 9000 -h /www"]
+    x-ports:
+      - {{host: staging.example.com, port: 9000, path: /api, login: users, allow: [{allow}]}}
+secrets:
+  users: {{file: users}}
 """
 
 
@@ -93,6 +105,36 @@ def test_a_user_with_the_role_edit_publishes_rolls_back_and_withdraws(lab: Lab, 
     shop.file.write_text(shop.file.read_text().replace("x-ports", "x-unused"))
     shop.release(3)
     eventually(lambda: shop.request()[0] in (0, 404), "the host is withdrawn")
+    shop.run("down", "--volumes")
+
+
+def test_a_login_and_an_allow_list_cover_all_paths_and_outlast_a_rollback(lab: Lab, tmp_path: Path) -> None:
+    shop = Shop(lab, tmp_path, "staging")
+    shop.release(1)
+    assert shop.served() == page(1)
+    override = shop.directory / "restricted.yaml"
+    shop.command += ("-f", str(override))
+    (shop.directory / "users").write_text(f"ann:{apache_md5(b'secret', b'salt')}\n")
+
+    def statuses(login: str | None = None) -> set[int]:
+        return {shop.request(path, node=node, login=login)[0] for path in ("/", "/api/") for node in range(2)}
+
+    override.write_text(RESTRICTED.format(allow="172.29.0.0/24"))
+    shop.release(2, "crash")
+    eventually(lambda: shop.request(login="ann:secret") == (200, page(1)), "the earlier release has the login")
+    assert statuses() == statuses("ann:wrong") == {401}
+
+    assert "api: https://staging.example.com/api" in shop.release(3)
+    eventually(lambda: shop.request("/api/", login="ann:secret") == (200, "api"), "the path leads to its service")
+    assert shop.request("/apiary", login="ann:secret")[0] == 404
+    assert shop.request(login="ann:secret") == (200, page(3))
+    assert statuses() == {401}
+
+    override.write_text(RESTRICTED.format(allow="192.0.2.0/24"))
+    shop.run("up", "--wait")
+    eventually(lambda: statuses("ann:secret") == {403}, "the client is not on the list")
+    assert "keeps its restrictions" in shop.run("rollback", "1")
+    assert statuses("ann:secret") == {403}
     shop.run("down", "--volumes")
 
 

@@ -67,12 +67,13 @@ class Releases:
         self.client = world.client()
         self.client.logs = last_words
         self.said = []
+        self.secrets = {}
         self.remover = Remover(self.client, "p", "p", self.said.append)
         self.runner = ProjectRunner(self.client, "p", "p", self.said.append)
         world.cluster.nodes.host.behavior = behavior
 
     def converted(self, services, inactive=None):
-        project = Project("p", {"name": "p", "services": services}, (), inactive or {})
+        project = Project("p", {"name": "p", "services": services, "secrets": self.secrets}, (), inactive or {})
         return project, convert(project, local=self.local, publish=True, image_volumes={name: [] for name in services})
 
     async def up(self, options=WAIT, inactive=None, named=(), **services):

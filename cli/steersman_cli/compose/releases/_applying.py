@@ -1,6 +1,6 @@
 """The one procedure that brings a project to a release, for `up` and for rollbacks. It adds first, and deletes last.
 
-1. Add the networks beside the old ones, and the names of new services.
+1. Restrict the hosts. Add the networks beside the old ones, and the names of new services.
 2. In dependency order, run each service's steps, add its names and ports, and replace its workload.
 3. Wait for the services, and watch those on trial. Then schedule the jobs.
 4. Move hosts and published ports. The release has now succeeded.
@@ -51,12 +51,15 @@ class Application:
         self._say = target.say
         self._remover = target.remover
         self._waiter = Waiter(target.remover, target.namespace, target.say)
-        self._routing = Routing(target.client, target.objects, target.project, target.namespace, target.say)
+        self._routing = Routing(
+            target.client, target.objects, target.project, target.namespace, target.say, is_rollback=scope.is_rollback
+        )
         self._workloads = _workloads.Workloads(
             target.client, target.objects, target.remover, target.namespace, target.say
         )
 
     async def add_networks(self) -> None:
+        await self._routing.restrict(self._contents, self._scope.routed)
         await self._routing.add_networks(self._contents, self.existing)
 
     async def start(self, timeout_s: float) -> None:

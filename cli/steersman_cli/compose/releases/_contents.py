@@ -16,7 +16,7 @@ import msgspec
 from steersman import selectors
 from steersman.document import Document
 from steersman.types.meta import LabelSelector
-from steersman_cli.compose.conversion import _imagevolumes, cronjobs, networking, scheduling
+from steersman_cli.compose.conversion import _imagevolumes, _ingresses, cronjobs, networking, scheduling
 from steersman_cli.compose.conversion._claims import PROJECT
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading._derived import PRE_START
@@ -122,7 +122,9 @@ class Contents(msgspec.Struct, frozen=True, kw_only=True):
         return _canonical(self) == _canonical(other)
 
     def files(self) -> set[_pinning.FileKey]:
-        return {key for plan in self.services.values() for key in _pinning.mounted_files(plan.template["spec"])}
+        plans = self.services.values()
+        logins = _ingresses.login_secrets(part for plan in plans for part in plan.parts)
+        return logins | {key for plan in plans for key in _pinning.mounted_files(plan.template["spec"])}
 
     def with_others(self, source: Contents, names: Iterable[str]) -> Contents:
         """Add or replace some services by those of `source`, with the policies that only they need."""

@@ -79,12 +79,9 @@ class Objects:
         return _ownership.applied(live)
 
     async def put(self, manifest: Document) -> None:
-        """Create or replace a Service, NetworkPolicy or Ingress, and say if a host becomes public."""
+        """Create or replace a Service, NetworkPolicy or Ingress."""
         key = key_of(manifest)
-        live = self.live.get(key)
-        self.live[key] = await self.write(manifest, live)
-        if live is None and manifest["kind"] == "Ingress":
-            self._say(f"{_publication.url_of(manifest)} is now public: everyone who reaches the cluster can use it")
+        self.live[key] = await self.write(manifest, self.live.get(key))
 
     async def write(
         self, manifest: Document, live: Document | None, annotations: Mapping[str, str] | None = None

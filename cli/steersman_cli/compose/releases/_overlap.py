@@ -34,12 +34,6 @@ def policy(old: Document | None, new: Document) -> Document:
     return new | {"spec": spec}
 
 
-def ingress(old: Document, new: Document) -> Document:
-    """Return an Ingress that still leads to the old backend, but already has the new restrictions."""
-    annotations = old["metadata"].get("annotations", {}) | new["metadata"].get("annotations", {})
-    return old | {"metadata": old["metadata"] | {"annotations": annotations}}
-
-
 def service(old: Document | None, new: Document, running: Sequence[Document], workload: Document) -> Document:
     """Return a Service with the names and ports of both versions. A load balancer gets no new port yet.
 

@@ -14,6 +14,8 @@ from steersman.document import Document
 from steersman_cli.compose.conversion import _hosts, networking
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.conversion._copies import FILE_KEY
+from steersman_cli.compose.conversion._ingresses import PATH_SERVICES
+from steersman_cli.compose.conversion._xports import INGRESS_PREFIX
 from steersman_cli.compose.releases import _pinning
 from steersman_common.changes import LAST_APPLIED
 
@@ -48,10 +50,11 @@ def is_own(document: Document) -> bool:
     if document["kind"] in ("ConfigMap", "Secret"):
         return _pinning.is_version(name) or set(manifest.get("data") or manifest.get("binaryData") or ()) == {FILE_KEY}
     service, spec = service_of(document), manifest.get("spec") or {}
+    if document["kind"] == "Ingress":
+        has_services = SERVICE in metadata["labels"] or PATH_SERVICES in (metadata.get("annotations") or {})
+        return has_services and name.startswith(INGRESS_PREFIX)
     if service is None:
         return document["kind"] == "NetworkPolicy" and bool(_NETWORK_POLICY.match(name))
-    if document["kind"] == "Ingress":
-        return name.startswith(_hosts.INGRESS_PREFIX)
     is_headless = spec.get("clusterIP") == "None" and spec.get("publishNotReadyAddresses")
     has_own_name = name in (
         networking.address_name(service),

@@ -1,7 +1,7 @@
 """Ties a release's pods to its own images, files and variables, so that preparing the next one changes none. Pure.
 
 - An image in the cluster's registry is named by its digest.
-- Each config, secret, copied file and environment is an immutable object, whose name ends with a hash of its content.
+- Each config, secret, login, copied file and environment is an immutable object, whose name ends with a hash of its content.
 - The config hash then covers only the template, because the names in it stand for all contents.
 
 Whoever reads a template could test guesses of a password against such a name. The hash of a Secret therefore covers a
@@ -21,6 +21,7 @@ from typing import Final
 
 from steersman.clock import Entropy
 from steersman.document import Document
+from steersman_cli.compose.conversion import _ingresses
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
@@ -32,6 +33,7 @@ SALT_LENGTH: Final = 32  # characters
 _SUFFIX: Final = re.compile(r"\.[0-9a-f]{10}\Z")  # no name from a Compose file has a dot
 _SOURCES: Final = (("ConfigMap", "configMap", "name"), ("Secret", "secret", "secretName"))
 _CONTENT_FIELDS: Final = ("type", "data", "binaryData")
+_OWNER_FIELDS: Final = ("namespace", "labels")
 
 FileKey = tuple[str, str]  # kind and name
 
@@ -90,6 +92,12 @@ def pinned(conversion: Conversion, salt: str, *, stand_ins: Collection[str] = ()
         annotations = workload["spec"]["template"]["metadata"]["annotations"]
         digest = None if name in stand_ins else annotations.get(compose.IMAGE_DIGEST)
         pinned_workload, used = pinned_service(workload, files, salt, digest)
+        for index, part in enumerate(parts):
+            for key in _ingresses.login_secrets([part]):
+                login = next(file for file in files if key_of(file) == key)
+                used.append(_version(key, login, {field: login["metadata"][field] for field in _OWNER_FIELDS}, salt))
+                restrictions = _ingresses.restrictions_of(part)._replace(login=used[-1]["metadata"]["name"])
+                parts[index] = _ingresses.restricted(part, restrictions)
         services[name] = (*parts, pinned_workload)
         versions |= {key_of(document): document for document in used}
     return replace(conversion, shared=(*others, *versions.values()), services=services)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_cli.compose.conversion import _hosts
+from steersman_cli.compose.conversion import _hosts, _ingresses
 from steersman_cli.compose.releases import _ownership
 from steersman_cli.compose.releases._removal import INGRESSES, VOLUMES, Remover
 from steersman_cli.compose.releases._states import POLL_S, Service
@@ -36,7 +36,14 @@ async def is_confirmed(remover: Remover, services: Mapping[str, Service]) -> boo
 
 async def urls(remover: Remover) -> list[tuple[str, str]]:
     """Return the service and the URL of each host."""
-    return [(_ownership.service_of(each) or "", url_of(each)) for each in await remover.objects(INGRESSES)]
+    return urls_of(await remover.objects(INGRESSES))
+
+
+def urls_of(ingresses: Iterable[Document]) -> list[tuple[str, str]]:
+    """Return the service and the URL of each path in those Ingresses that `up` has made."""
+    return [
+        url for ingress in filter(_ownership.is_own, ingresses) for url in _ingresses.urls(_ownership.applied(ingress))
+    ]
 
 
 def url_of(ingress: Document) -> str:
@@ -67,7 +74,7 @@ async def check(
     while True:
         failures, delays = [], []
         for ingress in await remover.objects(INGRESSES):
-            if _ownership.service_of(ingress) in services:
+            if any(service in services for service, _ in urls_of([ingress])):
                 try:
                     delays += await _delays(client, ingress, say_once, needs_certificate=certificate_s is not None)
                 except NotServedError as error:

@@ -17,7 +17,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli import sleeping
-from steersman_cli.compose.conversion import _binds, _hosts
+from steersman_cli.compose.conversion import _binds, _hosts, _ingresses
 from steersman_cli.compose.conversion._claims import (
     MANAGED_BY,
     PROJECT,
@@ -195,15 +195,26 @@ class Remover:
         for wave in _waves(removed, project):
             await asyncio.gather(*(self.halt(removed[name], grace) for name in wave))
         await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in removed.values()))
+        for ingress in await self.objects(INGRESSES):
+            await self._withdraw(_ownership.applied(ingress), removed)
         for kind in PARTS:
             for document in await self.objects(kind):
                 if _ownership.service_of(document) in removed:
                     await self.delete(kind, document["metadata"]["name"])
-                    if kind == INGRESSES:
-                        self._say(f"https://{_hosts.host_of(document)} is no longer public")
         for service in removed.values():
             self._progress(f"{service.workload['kind'].lower()}/{service.name} removed")
         return list(removed.values())
+
+    async def _withdraw(self, ingress: Document, services: Collection[str]) -> None:
+        """Take some services' paths out of a host. Its other paths stay, with all its restrictions."""
+        routes = _ingresses.routes(ingress)
+        kept = [(service, path) for service, path in routes if service not in services]
+        if rest := _ingresses.with_routes(ingress, kept):
+            if kept != routes:
+                await self._client.apply([rest], namespace=self._namespace, check=True)
+        elif routes:
+            await self.delete(INGRESSES, ingress["metadata"]["name"])
+            self._say(f"https://{_hosts.host_of(ingress)} is no longer public")
 
     async def down(
         self, names: Collection[str], project: Project | None, *, volumes: bool, whole: bool, grace: int | None

@@ -131,6 +131,7 @@ async def roll_back(releaser: Releaser, destination: Destination, timeout_s: flo
         awaited=started,
         routed=routed,
         leaving=leaving,
+        is_rollback=True,
         ignores_failed_dependencies=True,
         quiet=not is_asked,
     )

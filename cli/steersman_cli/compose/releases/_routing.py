@@ -14,6 +14,7 @@ from steersman_cli.compose.conversion import networking
 from steersman_cli.compose.conversion._claims import PROJECT, project_of
 from steersman_cli.compose.releases import _overlap, _ownership
 from steersman_cli.compose.releases._contents import Contents, Plan
+from steersman_cli.compose.releases._hostrouting import HostRouting
 from steersman_cli.compose.releases._objects import PART_KINDS, Objects
 from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._states import Service, config_hash
@@ -27,14 +28,26 @@ class Routing:
     """Brings the Services, NetworkPolicies and Ingresses of one project to those of a release."""
 
     def __init__(
-        self, client: AsyncClient, objects: Objects, project: str, namespace: str, say: Callable[[str], None]
+        self,
+        client: AsyncClient,
+        objects: Objects,
+        project: str,
+        namespace: str,
+        say: Callable[[str], None],
+        *,
+        is_rollback: bool,
     ) -> None:
         self._client = client
         self._objects = objects
         self._project = project
         self._namespace = namespace
         self._say = say
+        self._hosts = HostRouting(objects, say, is_rollback=is_rollback)
         self._is_labelling_refused = False
+
+    async def restrict(self, contents: Contents, names: Collection[str]) -> None:
+        """Apply the new restrictions of some services' hosts, before anything of the release runs."""
+        await self._hosts.restrict(_parts(contents, names))
 
     async def add_networks(self, contents: Contents, existing: Mapping[str, Service]) -> None:
         """Add a release's networks beside those that are in use."""
@@ -62,16 +75,16 @@ class Routing:
         pods = [container.pod for container in old.containers] if old else []
         new_hash = config_hash(plan.workload)
         running = [pod.to_dict() for pod in pods if pod.metadata.annotations.get(CONFIG_HASH) != new_hash]
-        for part in plan.parts:
+        for part in _without_hosts(plan.parts):
             applied = self._objects.applied(part)
             if part["kind"] == "NetworkPolicy":
                 await self._objects.put(_overlap.policy(applied, part))
-            elif applied is None and _is_public(part) and (not publishes or self._rivals(part)):
+            elif applied is None and _overlap.is_balancer(part) and (not publishes or self._rivals(part)):
                 continue
-            elif part["kind"] == "Ingress":
-                await self._objects.put(_overlap.ingress(applied or part, part))
             else:
                 await self._objects.put(_overlap.service(applied, part, running, plan.workload))
+        if publishes:
+            await self._hosts.add(plan.parts)
 
     async def switch(self, contents: Contents, names: Collection[str], leaving: Collection[str]) -> None:
         """Move the hosts and published ports of some services, and drop what only their old containers needed."""
@@ -82,7 +95,8 @@ class Routing:
                 if key_of(rival) not in keys and _ownership.service_of(rival) in (*names, *leaving):
                     await self._objects.delete(rival)
         # A host leaves its old port before that is closed. A published port is given up before it is taken.
-        for part in sorted(parts, key=lambda part: (part["kind"] != "Ingress", bool(self._rivals(part)))):
+        await self._hosts.switch(parts, {*names, *leaving})
+        for part in sorted(_without_hosts(parts), key=lambda part: bool(self._rivals(part))):
             await self._objects.put(part)
 
     async def delete_rest(self, contents: Contents, names: Collection[str], existing: Collection[str]) -> None:
@@ -90,9 +104,13 @@ class Routing:
         for policy in contents.policies:
             await self._objects.put(policy)
         keys = set(map(key_of, (*contents.policies, *_parts(contents, names))))
-        for document in self._objects.own(PART_KINDS):
-            service = _ownership.service_of(document)
-            if key_of(document) not in keys and (service in names or service not in existing):
+
+        def is_replaced(service: str | None) -> bool:
+            return service in names or service not in existing
+
+        await self._hosts.delete_rest(_parts(contents, names), is_replaced)
+        for document in _without_hosts(self._objects.own(PART_KINDS)):
+            if key_of(document) not in keys and is_replaced(_ownership.service_of(document)):
                 await self._objects.delete(document)
         await self._label_namespace(contents.dns_groups, is_final=True)
 
@@ -140,5 +158,5 @@ def _is_name(part: Document) -> bool:
     return part["spec"].get("clusterIP") == "None" or ADDRESS_OF in part["metadata"].get("annotations", {})
 
 
-def _is_public(part: Document) -> bool:
-    return part["kind"] == "Ingress" or _overlap.is_balancer(part)
+def _without_hosts(parts: Iterable[Document]) -> list[Document]:
+    return [part for part in parts if part["kind"] != "Ingress"]

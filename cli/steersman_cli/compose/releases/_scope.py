@@ -29,6 +29,7 @@ class Scope:
         order: replaces the release's dependencies for the first start. Exited containers then get a second one.
         annotations: for the workloads. They are no part of the release.
         is_first: the project has no earlier release, so each service is published as it starts, as with Docker.
+        is_rollback: the hosts keep the restrictions that they have.
     """
 
     started: Sequence[str] = ()
@@ -42,6 +43,7 @@ class Scope:
     order: Dependencies | None = None
     annotations: Mapping[str, str] = field(default_factory=dict)
     is_first: bool = False
+    is_rollback: bool = False
     ignores_failed_dependencies: bool = False
     quiet: bool = False
 
