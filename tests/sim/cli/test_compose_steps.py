@@ -2,9 +2,11 @@
 
 import asyncio
 import random
+from unittest.mock import AsyncMock
 
 import pytest
 
+from steersman_cli.compose.releases import _inspection
 from steersman_cli.compose.releases.running import UpOptions
 from tests.sim.cli.derived import VOLUME, DerivedReleases, step
 from tests.sim.cli.releases import plain, service
@@ -25,6 +27,7 @@ async def test_steps_run_in_order_after_the_dependencies_and_before_the_service(
     assert releases.starts == ["db", FIRST, SECOND, "web"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("changed", "options", "runs"),
     [
@@ -46,6 +49,7 @@ async def test_a_step_runs_again_only_for_a_change(world, changed, options, runs
     assert releases.starts[2:] == runs
 
 
+@pytest.mark.slow
 @simulated
 async def test_a_rollback_runs_no_step_and_the_next_release_does(world):
     releases = DerivedReleases(world)
@@ -74,6 +78,7 @@ async def test_a_failed_step_leaves_the_running_release(world, keys):
     assert not await releases.client.list("jobs", "p")
 
 
+@pytest.mark.slow
 @simulated
 async def test_all_steps_run_again_after_one_has_failed(world):
     releases = DerivedReleases(world)
@@ -91,6 +96,7 @@ async def test_all_steps_run_again_after_one_has_failed(world):
     ],
     ids=["stateless", "volume", "overlap"],
 )
+@pytest.mark.slow
 @simulated
 async def test_the_old_container_serves_during_pre_start_unless_it_has_a_volume(world, definition, beside):
     releases = DerivedReleases(world)
@@ -99,6 +105,7 @@ async def test_the_old_container_serves_during_pre_start_unless_it_has_a_volume(
     assert await releases.live() == [*beside, "migrates-slowly"]
 
 
+@pytest.mark.slow
 @simulated
 async def test_the_old_container_serves_during_pre_deploy_despite_its_volume(world):
     releases = DerivedReleases(world)
@@ -108,6 +115,7 @@ async def test_the_old_container_serves_during_pre_deploy_despite_its_volume(wor
     assert await releases.live() == ["1", "migrates-slowly"]
 
 
+@pytest.mark.slow
 @simulated
 async def test_pre_deploy_is_ended_at_its_timeout_even_if_up_would_give_up_earlier(world):
     releases = DerivedReleases(world)
@@ -117,16 +125,20 @@ async def test_pre_deploy_is_ended_at_its_timeout_even_if_up_would_give_up_earli
     assert await releases.live() == ["1"]
 
 
+@pytest.mark.slow
 @simulated
-async def test_a_rollback_starts_no_container_while_a_step_has_its_volume(world):
+async def test_a_rollback_starts_no_container_while_a_step_has_its_volume(world, monkeypatch):
+    monkeypatch.setattr(_inspection, "on_node", AsyncMock())  # a simulated node has every image
     releases = DerivedReleases(world)
     await releases.up(web=web(1, **VOLUME))
     await releases.interrupted(at=f"{FIRST} started", web=web(2, step("migrates-slowly"), **VOLUME))
     await asyncio.sleep(1)
     await releases.roll_back()
+    assert (await releases.remover.services())[FIRST].current[0].state == "exited"
     assert await releases.live() == ["1"]
 
 
+@pytest.mark.slow
 @simulated
 async def test_a_step_that_stop_has_ended_runs_again(world):
     releases = DerivedReleases(world)
@@ -137,6 +149,7 @@ async def test_a_step_that_stop_has_ended_runs_again(world):
     assert releases.starts == [FIRST, FIRST, "web"]
 
 
+@pytest.mark.slow
 @simulated
 async def test_a_step_that_the_file_has_lost_is_removed_and_is_no_orphan(world):
     releases = DerivedReleases(world)
@@ -193,6 +206,7 @@ async def test_with_overlap_the_old_container_outlives_a_broken_release_despite_
 
 
 @pytest.mark.parametrize("keys", [VOLUME | OVERLAP, {"deploy": {"update_config": {"order": "start-first"}}}])
+@pytest.mark.slow
 @simulated
 async def test_a_container_that_excludes_its_successor_stops_first_once(world, keys):
     releases = DerivedReleases(world)
