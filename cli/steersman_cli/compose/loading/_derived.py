@@ -24,6 +24,7 @@ PRE_START: Final = "pre_start"
 PRE_DEPLOY: Final = "x-pre_deploy"
 PRE_DEPLOY_TIMEOUT: Final = "5m"  # Uncloud's default
 _NAME_PREFIX_MAX: Final = 48  # characters of a service's name in its steps' names, which are label values
+_JOB_NAME_MAX: Final = 52  # the limit of a CronJob
 _ALIAS_PREFIX: Final = "steer-derived-"
 _PRE_DEPLOY_KEYS: Final = ("command", "environment", "privileged", "timeout", "user")
 # docker-compose would refuse these keys of a new service, or make a step depend on the service whose volumes it mounts.
@@ -63,6 +64,9 @@ def expanded(
     """
     services, jobs = document.get("services") or {}, document.get("jobs") or {}
     enabled = _enabled_jobs(services, jobs, named)
+    for name, job in jobs.items():
+        if is_scheduled(job) and len(name) > _JOB_NAME_MAX:
+            raise DefinitionError(("jobs", name), f"the name of a scheduled job has at most {_JOB_NAME_MAX} characters")
     added = {name: _job(job) for name, job in jobs.items() if name in enabled}
     disabled = {**inactive, **{name: job for name, job in jobs.items() if name not in enabled}}
     last_steps = {}

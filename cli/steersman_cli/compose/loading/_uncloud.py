@@ -51,7 +51,7 @@ def secret_references(service: Document) -> Iterator[tuple[str, str]]:
 def with_secret_values(service: Document, secrets: Mapping[str, Document], variables: Mapping[str, str]) -> Document:
     """Replace the references to those of the `secrets` that come from a file or a variable. Raises ValueError.
 
-    The conversion refuses the references that remain.
+    As with Uncloud, a file's last newline is part of the value. The conversion refuses the references that remain.
     """
     values = {}
     for variable, name in secret_references(service):

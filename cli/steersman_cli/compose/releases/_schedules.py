@@ -17,27 +17,27 @@ from steersman_cli.compose.releases._contents import Plan
 from steersman_cli.compose.releases._scope import Target
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
+from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 
 
 async def check(target: Target, workloads: Iterable[Document], existing: Mapping[str, Service]) -> None:
-    """Let the cluster judge the schedules before any container is replaced. Raises StartError and ApiError."""
+    """Let the cluster judge the schedules before anything is changed. Raises StartError and ApiError."""
     for workload in workloads:
         if workload["kind"] != cronjobs.KIND:
             continue
         name = _states.service_of(workload)
         try:
-            await target.client.create(cronjobs.nested(workload), namespace=target.namespace, dry_run=True)
+            with ignoring("NotFound"):  # the namespace, which `up` has usually created for its lock
+                await target.client.create(cronjobs.nested(workload), namespace=target.namespace, dry_run=True)
         except ApiError as error:
             if error.reason != "AlreadyExists":
-                raise StartError(
-                    f"job {name} cannot be scheduled, so no container was changed: {error.message}"
-                ) from None
+                raise StartError(f"job {name} cannot be scheduled, so nothing was changed: {error.message}") from None
             if name not in existing or existing[name].kind != "cronjobs":
                 other = workload["metadata"]["name"]
                 delete = shell_command("steer delete cronjob {}", other, namespace=target.namespace)
                 raise StartError(
-                    f"the CronJob {other} does not belong to this project, so no container was changed. "
+                    f"the CronJob {other} does not belong to this project, so nothing was changed. "
                     f"Rename the job {name}, or run `{delete}`"
                 ) from None
 

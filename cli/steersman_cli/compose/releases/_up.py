@@ -108,9 +108,6 @@ class Up:
         await self._check()
         taken_over = await self._announce_takeover()
         await self._add_storage()
-        await _schedules.check(
-            self._target, [self._conversion.services[name][-1] for name in self._released], self._existing
-        )
         if self._orphans and not self._options.remove_orphans:
             self._target.say(
                 f"Warning: found orphan services that are no longer in the file: {', '.join(self._orphans)}. "
@@ -141,6 +138,7 @@ class Up:
         await _checks.unsaved_data(target.client, conversion, {name: existing[name] for name in names}, renewed)
         documents = [document for name in self._order for document in reversed(conversion.services[name])]
         _checks.owners(target, documents, existing)
+        await _schedules.check(target, [conversion.services[name][-1] for name in self._released], existing)
         await _classes.check(target, conversion.shared)
         await _adoption.check(target, conversion)
         await _agents.check(target.client, conversion, self._released)

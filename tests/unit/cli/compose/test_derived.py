@@ -199,6 +199,8 @@ def test_an_explicit_stop_first_overrules_overlap_with_a_warning():
         ("services: {a: {image: x, x-machines: {b: c}}}", "x-machines: it must be"),
         ("services: {a: {image: x, x-overlap: maybe}}", "x-overlap: it must be true or false"),
         ("services: {a: {image: x, pre_start: [{}]}, a-pre-start-1: {image: x}}", "like another service"),
+        (f"services: {{{'a' * 48}b: &a {{image: x, pre_start: [{{}}]}}, {'a' * 48}c: *a}}", "like another service"),
+        (f"jobs: {{{'a' * 53}: {{image: x, triggers: {{schedule: ['@daily']}}}}}}", "at most 52 characters"),
         ("services: {a: {image: x, environment: [B=secret://b]}}\nsecrets: {b: {file: c}}", "cannot read secret b"),
         ("services: {a: {image: x, environment: [B=secret://b]}}\nsecrets: {b: {environment: NO_B}}", "is not set"),
         ("jobs: {a: {image: x, x-ports: [a.test:80], triggers: {manual: true}}}", "only a service can have"),
