@@ -63,7 +63,7 @@ def expanded(
     returns the project with further services.
     """
     services, jobs = document.get("services") or {}, document.get("jobs") or {}
-    enabled = _enabled_jobs(services, jobs, named)
+    enabled = _enabled_jobs(jobs, named)
     for name, job in jobs.items():
         if is_scheduled(job) and len(name) > _JOB_NAME_MAX:
             raise DefinitionError(("jobs", name), f"the name of a scheduled job has at most {_JOB_NAME_MAX} characters")
@@ -101,19 +101,16 @@ def allows_run(service: Document) -> bool:
     return str(service.get(TRIGGERS, {}).get("manual")).lower() != "false"
 
 
-def _enabled_jobs(services: Mapping[str, Document], jobs: Mapping[str, Document], named: Collection[str]) -> set[str]:
-    """Return the scheduled and the named jobs, and the jobs that these or the services depend on."""
-    enabled = {name for name, job in jobs.items() if is_scheduled(job) or name in named}
-    dependents = [("services", name, service) for name, service in services.items()]
-    dependents += [("jobs", name, jobs[name]) for name in sorted(enabled)]
-    for section, name, definition in dependents:  # the list grows
-        for other in sorted(jobs.keys() & (definition.get("depends_on") or {})):
+def _enabled_jobs(jobs: Mapping[str, Document], named: Collection[str]) -> list[str]:
+    """Return the scheduled and the named jobs, and the jobs that these depend on. A service cannot depend on one."""
+    enabled = [name for name, job in jobs.items() if is_scheduled(job) or name in named]
+    for name in enabled:  # the list grows
+        for other in sorted(jobs.keys() & (jobs[name].get("depends_on") or {})):
             if is_scheduled(jobs[other]) or not allows_run(jobs[other]):
                 problem = f"only its schedule starts the job {other}, so nothing can wait for it"
-                raise DefinitionError((section, name, "depends_on", other), problem)
+                raise DefinitionError(("jobs", name, "depends_on", other), problem)
             if other not in enabled:
-                enabled.add(other)
-                dependents.append(("jobs", other, jobs[other]))
+                enabled.append(other)
     return enabled
 
 

@@ -96,6 +96,12 @@ class Project:
                 steps.setdefault(step["service"], []).append(name)
         return steps
 
+    @property
+    def manual_jobs(self) -> set[str]:
+        """The jobs without a schedule. No profile enables them, but one may be left from `run`."""
+        jobs = [name for name, service in self.all_services.items() if _derived.TRIGGERS in service]
+        return {name for name in jobs if not self.is_scheduled(name)}
+
     def is_scheduled(self, name: str) -> bool:
         """Whether a service stands for a job with a schedule."""
         return _derived.is_scheduled(self._service(name))

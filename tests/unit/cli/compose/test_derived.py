@@ -152,7 +152,7 @@ def test_a_scheduled_job_is_a_cron_job_with_resources_that_only_it_uses(made):
 
 
 def test_a_job_without_a_schedule_is_enabled_by_its_name(project):
-    assert "by-hand" in project.inactive
+    assert project.manual_jobs == project.inactive.keys() == {"by-hand"}
     assert "by-hand" in load(project.files, services=["by-hand"]).services
 
 
