@@ -39,6 +39,7 @@ _GUARDS: Final = {
     "devices": "devices need Steersman 0.10 on the node",
     "dns": "dns needs Steersman 0.10 on the node",
 }
+STOPPED: Final = "Stopped"  # the reason of a container with `keep` that a request or its host's shutdown has stopped
 
 NamespaceKind = Literal["network", "ipc", "pid"]
 # The limits that protect a container from itself. Those that protect the node, such as memlock, cannot be changed.
@@ -105,6 +106,8 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
             Each is an address, or a service of its project.
         inspect_image: the image is pulled, but nothing runs. The container terminates at once, and its message is a
             JSON list of the image's VOLUME directories.
+        keep: the containers keep their files, their image and the logs of all their runs until the pod is removed. They
+            can be stopped and started (see `stopping`).
     """
 
     user: str = ""
@@ -125,10 +128,11 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
     inspect_image: bool = False
     devices: tuple[NodeDevice, ...] = ()
     dns: Annotated[tuple[_Word, ...], msgspec.Meta(max_length=3)] = ()
+    keep: bool = False
 
     def restarts(self, exit_code: int, reason: str, restart_count: int) -> bool:
-        """Return whether to restart an exited container. A container that was lost with its host always restarts."""
-        if self.restart == "always" or reason == CONTAINER_STATUS_UNKNOWN:
+        """Return whether to restart an exited container. One that did not end by itself always restarts."""
+        if self.restart == "always" or reason in (CONTAINER_STATUS_UNKNOWN, STOPPED):
             return True
         return self.restart == "on-failure" and exit_code != 0 and not 0 < self.max_restarts <= restart_count
 

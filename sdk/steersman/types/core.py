@@ -614,6 +614,7 @@ class ContainerStatus(View, frozen=True, omit_defaults=False):
     allocated_resources: dict[str, IntOrString] | UnsetType = UNSET  # reserved by the node
     resources: ResourceRequirements | UnsetType = UNSET  # currently in effect
     allocated_resources_status: tuple[dict[str, Any], ...] | UnsetType = UNSET  # its devices, and their health
+    stop_signal: str | UnsetType = UNSET
 
 
 class PodIP(View, frozen=True):
