@@ -30,6 +30,7 @@ from steersman_common.nodes import conditionfields
 from steersman_common.pods.containeroptions import HEALTHY
 from steersman_common.pods.handover import STARTING
 from steersman_common.pods.references import Reference, pod_references
+from steersman_common.pods.stopping import STOPPED_CONDITION
 from steersman_common.volumes import failover
 from steersman_common.volumes.failover import FailoverSource, SourceSpec
 from steersman_common.volumes.listing import hostname_of
@@ -50,6 +51,7 @@ AGENT_CONDITIONS = frozenset(
         "AllContainersRestarting",
         HEALTHY,
         STARTING,
+        STOPPED_CONDITION,
     }
 )
 

@@ -262,6 +262,7 @@ class StreamServer:
             stream=log_stream(request),
             timestamps=request.timestamps,
             complete=request.complete,
+            all_runs=request.all_runs,
         )
         await peer.send(Frame(stdout=b""))  # confirm the request at once, even if the log stays empty
         reading = asyncio.create_task(self._send_lines(path, options, request, peer))

@@ -1,4 +1,4 @@
-"""Removes orphans: containers, namespaces, links and directories that no pod of this node accounts for.
+"""Removes orphans: containers, layers, namespaces, links and directories that no pod of this node accounts for.
 
 Orphans remain when an agent is killed between two steps, or when a pod's cleanup fails. A failed removal does not block
 the others, and is retried in the next round.
@@ -57,6 +57,7 @@ class Housekeeping:
         for uid in await runtime.sandboxes():
             if uid not in self._workers:
                 await _try_removal(f"the sandbox of unknown pod {uid}", runtime.remove_sandbox(uid))
+        await _try_removal("the layers of unknown pods", self._remove_layers(), quiet=True)
         if not self._network.problem:
             alive = [uid for uid, worker in self._workers.items() if not worker.torn_down]
             await _try_removal("the network interfaces of unknown pods", self._network.retain(alive), quiet=True)
@@ -68,6 +69,12 @@ class Housekeeping:
     async def _remove(self, container_id: str) -> None:
         await self._host.runtime.remove(container_id)
         self._host.exits.forget(container_id)
+
+    async def _remove_layers(self) -> None:
+        for uid in await self._host.runtime.pods_with_layers():
+            worker = self._workers.get(uid)
+            if worker is None or worker.torn_down:
+                await self._host.runtime.remove_layers(uid)
 
     async def _forget(self, uid: str) -> None:
         await self._host.in_thread(self._host.volumes.tear_down, uid)

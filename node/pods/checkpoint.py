@@ -5,7 +5,8 @@ record is written before an address is used or a container is started. So any re
 has no record is an orphan, and is cleaned up.
 
 Records are replaced atomically, but without fsync. They only have to survive an agent crash, because a power loss also
-ends the containers. An unreadable record counts as absent.
+ends the containers. An unreadable record counts as absent. Only the record of a pod that keeps its containers is synced,
+because it says which of them must stay stopped.
 
 Writes and removals happen in the background, in order. A step that relies on a record awaits `flush` first. Reads block,
 and are meant for the agent's start or for a thread.
@@ -85,6 +86,7 @@ class Checkpoint:
         self._confinement = root / "confine-by-default"
         self._root.mkdir(parents=True, exist_ok=True, mode=0o750)
         self._unsaved: dict[str, bytes] = {}  # by uid: the latest record, until it is written
+        self._durable: set[str] = set()  # the uids whose records are synced
         self._failing: set[str] = set()  # the uids whose last write failed
 
     def directory(self, uid: str) -> Path:
@@ -116,6 +118,8 @@ class Checkpoint:
     def keep(self, document: bytes, local: PodLocal, on_failure: Callable[[Exception], None] | None = None) -> Outcome:
         """Queue a pod's record. A failed write is left to `retry`, and the first in a row is passed to `on_failure`."""
         self._unsaved[local.uid] = msgspec.json.encode(PodRecord(msgspec.Raw(document), local))
+        if local.fulfilled is not None:
+            self._durable.add(local.uid)
         return self._submit(local.uid, on_failure)
 
     async def save(self, document: bytes, local: PodLocal) -> None:
@@ -153,11 +157,12 @@ class Checkpoint:
     def _write(self, uid: str, record: bytes) -> None:
         directory = self._root / uid
         directory.mkdir(exist_ok=True, mode=0o750)
-        write_atomically(directory / "record.json", record, 0o600)
+        write_atomically(directory / "record.json", record, 0o600, durable=uid in self._durable)
 
     async def remove(self, uid: str) -> None:
         """Forget a pod and delete what is left of its directory. Mounts below it must be gone. Raises OSError."""
         self._unsaved.pop(uid, None)
+        self._durable.discard(uid)
         self._failing.discard(uid)
         if error := await asyncio.shield(self.writer.submit(uid, partial(self._delete, uid))):
             raise error

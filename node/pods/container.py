@@ -13,7 +13,8 @@ from the runtime, so no exit is lost.
 A failed liveness probe, a failed hook or a stopping pod only asks the runtime to stop the container. The loop continues
 when the runtime reports the exit.
 
-`images` gets the images, `launch` starts an instance, and `instance` supervises it while it runs.
+`images` gets the images, `launch` starts an instance, and `instance` supervises it while it runs. `requests` may hold the
+loop before the back-off.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from dataclasses import replace
 from functools import partial
 
 from node.devices.selection import asks_for_devices
-from node.pods import envfiles, firstclient, launch, paused, podlogs, sharing, termination
+from node.pods import envfiles, firstclient, launch, paused, podlogs, requests, sharing, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
@@ -44,7 +45,7 @@ from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
 from steersman_common.pods import oomkills
-from steersman_common.pods.containeroptions import IMAGE_INSPECTED, valid_options_of
+from steersman_common.pods.containeroptions import IMAGE_INSPECTED, STOPPED, valid_options_of
 from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
 log = logging.getLogger(__name__)
@@ -124,7 +125,7 @@ class ContainerWorker:
         """Run one instance from start to exit."""
         container = await self._adopt_or_start()
         if container is None:
-            return  # the failed start was recorded as an exit
+            return  # the start was called off, or its failure was recorded as an exit
         self.pod.spawn(self._link_log(container))
         ended = await self._supervise(container)
         if not self._ephemeral:
@@ -147,9 +148,11 @@ class ContainerWorker:
                     raise Stopping
                 if self._consumed and not self._ephemeral:
                     await sharing.abandon_namespaces(self.pod)
-                while self._stays_exited():
+                while self._stays_exited() or self._is_held():
                     self.pod.turns.tried(self.spec.name)
                     await self.pod.pause(EXITED_PAUSE_S)
+                if isinstance(self.local.state, Terminated) and self.local.state.reason == STOPPED:
+                    requests.begin_again(self.pod.pod, self.local)  # after a shutdown of the host
                 delay = self._remaining_backoff()
                 if delay > 0:
                     await self._back_off(delay)
@@ -210,6 +213,9 @@ class ContainerWorker:
             return False
         return not valid_options_of(self.pod.pod).restarts(ended.exit_code, ended.reason, local.restart_count)
 
+    def _is_held(self) -> bool:
+        return requests.is_held(self.pod, self.spec.name)
+
     def _remaining_backoff(self) -> float:
         ended = self.local.state if isinstance(self.local.state, Terminated) else self.local.last
         if ended is None or self.local.crashes == 0:
@@ -223,7 +229,7 @@ class ContainerWorker:
         self._set_waiting(waiting.reason, waiting.message, urgent=True)
         self.event("BackOff", backoff.crash_loop_event(pod, self.spec.name), warning=True)
         ends_at = self._host.clock.monotonic() + delay
-        while (left := ends_at - self._host.clock.monotonic()) > 0:
+        while self.local.crashes and (left := ends_at - self._host.clock.monotonic()) > 0:
             await self.pod.pause(left)
 
     async def _wait_to_retry(self, reason: str, message: str, cause: str = "") -> None:
@@ -259,9 +265,11 @@ class ContainerWorker:
             await self.pod.pause(backoff.setup_delay(self._failures))
 
     async def _start(self) -> rt.Container | None:
-        """Start the instance `local.attempt`. Return None if the pod only asks about the image."""
+        """Start the instance `local.attempt`. Return None if it is held, or the pod only asks about the image."""
         spec = self.spec
-        image = await self._images.ensure(spec.image, spec.image_pull_policy)
+        if self._is_held():
+            return None
+        image = await self._images.of_container()
         if options_for(self.pod.pod, spec).inspect_image:
             self._report_volumes(image)
             return None
@@ -277,6 +285,8 @@ class ContainerWorker:
             await sharing.restore_namespaces(self.pod)
         joined = await sharing.wait_for_owners(self.pod, partial(self._set_waiting, "ContainerCreating"))
         async with firstclient.before_start(self, partial(self._set_waiting, urgent=True)) as client:
+            if self._is_held():
+                return None
             with self.pod.turns.start_of(spec.name):
                 return await launch.start_instance(
                     self, spec, image, file_values, joined, client, is_restart=self._consumed
@@ -329,6 +339,14 @@ class ContainerWorker:
         if self._instance is not None and self._instance.is_running and not self.local.renewing:
             self.local.renewing = True
             self._instance.stop(None, reason)
+
+    def stop(self, grace: float | None) -> bool:
+        """Stop the running instance, and leave the rest to `requests`. Return False if none is supervised."""
+        if self._instance is None or not self._instance.is_running:
+            return False
+        self.local.renewing = True
+        self._instance.stop(grace, f"Stopping container {self.spec.name}")
+        return True
 
     def replace(self, spec: Container) -> bool:
         """Update the spec. Return True if the running instance must be replaced because its image changed."""
@@ -407,6 +425,8 @@ class ContainerWorker:
         local.state, local.stop, local.paused = terminated, None, None
         local.is_restart_pending = local.is_post_start_pending = False
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
+        if requests.is_stopped(self.pod, self.spec.name) and not self.pod.stopping:
+            renewing, terminated.reason = True, STOPPED
         # The agent stopped the instance in order to replace it, so the exit is not a crash and matches no rule.
         replaced = renewing or (self.pod.local.restarting and not self._ephemeral)
         terminated.was_stopped = replaced or self.pod.stopping
@@ -424,7 +444,7 @@ class ContainerWorker:
         local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran_s)
         kind = "ephemeral_container" if self._ephemeral else "init_container" if self.init else "container"
         self._host.metrics.terminations.labels(kind, terminated.exit_code, terminated.reason).inc()
-        self.pod.spawn(termination.forget_old_logs(self._host, self._key()))
+        self.pod.spawn(termination.forget_old_logs(self._host, self._key(), keeps_runs=bool(local.layer_image)))
         self.pod.changed(urgent=True)
 
     # --- helpers ---
@@ -435,6 +455,8 @@ class ContainerWorker:
 
     def _set_waiting(self, reason: str, message: str = "", *, urgent: bool = False) -> None:
         local = self.local
+        if requests.is_stopped(self.pod, self.spec.name):
+            return
         if isinstance(local.state, Terminated):
             local.last = local.state
         local.state = Waiting(reason, message)

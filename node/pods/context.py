@@ -33,6 +33,7 @@ class PodContext(Protocol):
     sandbox: rt.Sandbox | None
     start_count: StartCount
     turns: Turns
+    is_suspended: bool  # the host is shutting down, and the pod's containers wait for its next boot
 
     @property
     def stopping(self) -> bool: ...

@@ -94,14 +94,15 @@ async def _start_instance(
     except BaseException:
         local.attempt -= is_restart
         raise
-    if is_restart:
-        local.restart_count += 1
-        local.is_restart_pending = True
-    else:
-        for reason, message in built.warnings:
-            worker.event(reason, message, warning=True)
     if isinstance(local.state, Terminated):
         local.last = local.state
+    is_counted = is_restart and local.last is not None  # a requested start has no earlier exit
+    if is_counted:
+        local.restart_count += 1
+        local.is_restart_pending = True
+    elif not is_restart:
+        for reason, message in built.warnings:
+            worker.event(reason, message, warning=True)
     local.state = default_waiting_state(pod.pod)
     local.applied, local.applied_pod_level = spec.resources, pod_level
     local.probed_at_pod_ip = True
@@ -119,7 +120,8 @@ async def _start_instance(
                 worker.event("Created", f"Created container: {spec.name}")
             raise
     host.metrics.phase.labels("start").observe(host.clock.monotonic() - began)
-    if is_restart:
+    local.layer_image = spec.image if built.keeps_layer else ""
+    if is_counted:
         host.metrics.restarts.inc()
     worker.event("Created", f"Created container: {spec.name}")
     worker.event("Started", f"Started container {spec.name}")

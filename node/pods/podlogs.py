@@ -74,7 +74,10 @@ def log_attempt(pod: Pod, name: str, state: ContainerLocal | None, *, previous: 
     Raises:
         RefusedError: the container has not started yet, or has no previous instance.
     """
-    container_id = log_instance(pod, name, state, previous=previous)
+    if state is not None and state.container_id and state.last is None and not previous:
+        container_id = state.container_id  # also while a stopped container waits to start again
+    else:
+        container_id = log_instance(pod, name, state, previous=previous)
     assert state is not None
     for attempt in range(state.attempt, max(-1, state.attempt - 3), -1):
         if container_id.startswith(ContainerKey(pod.uid, pod.namespace, pod.name, name, attempt).stem):

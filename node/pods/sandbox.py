@@ -187,6 +187,8 @@ async def tear_down(context: PodContext) -> None:
     if context.local.netns or context.local.ip:
         await host.network.detach(uid)
     await host.runtime.remove_sandbox(uid)
+    if context.local.fulfilled is not None:
+        await host.runtime.remove_layers(uid)
     await host.in_thread(host.volumes.tear_down, uid)
     if host.tokens is not None:
         host.tokens.forget(uid)

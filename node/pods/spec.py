@@ -11,6 +11,7 @@ from typing import Final
 
 from node.devices.injection import device_environment, with_devices
 from node.pods.host import PodHost
+from node.podspec.devices import option_devices
 from node.podspec.resources import resources
 from node.runtime import interface as rt
 from node.runtime.containers import fileaccess
@@ -23,10 +24,9 @@ from steersman_common.kubelet.hostnames import kernel_name
 from steersman_common.kubelet.resolution import NodeInputs, Notice, ResolvedContainer, resolve
 from steersman_common.kubelet.sources import CreateError
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.pods.containeroptions import NO_OPTIONS, TUN_DEVICE
+from steersman_common.pods.containeroptions import NO_OPTIONS
 
 OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for programs that allocate memory for each
-_TUN: Final = rt.Device(TUN_DEVICE, TUN_DEVICE)
 
 
 def key_of(pod: Pod, container: str, attempt: int) -> rt.ContainerKey:
@@ -95,9 +95,10 @@ def container_spec(
         tty=container.tty,
         stop_signal=container.lifecycle.stop_signal if container.lifecycle is not None else "",
         target=container.target_container_name,
-        devices=(*host.volumes.devices(pod, container), *([_TUN] if options.tun else [])),
+        devices=(*host.volumes.devices(pod, container), *option_devices(pod, options)),
         tmpfs=tuple(options.tmpfs.items()),
         fill=resolved.fill,
+        keeps_layer=options.keep,
         ulimits=tuple((name, *limits) for name, limits in options.ulimits.items()),
         pids_limit=options.pids_limit,
     )

@@ -10,6 +10,7 @@ from node.pods import podlogs
 from node.pods.host import PodHost
 from node.pods.spec import log_file, message_file
 from node.runtime import interface as rt
+from node.runtime.stdio import runs
 from steersman.types.core import Container
 from steersman_common.kubelet.status import MAX_LOG_LINES, MAX_LOG_MESSAGE
 
@@ -29,15 +30,19 @@ def message(host: PodHost, container: Container, key: rt.ContainerKey, ended: rt
     return text.decode("utf-8", "replace") or ended.message
 
 
-async def forget_old_logs(host: PodHost, key: rt.ContainerKey) -> None:
-    """Delete the log of the instance that is no longer kept once `key` has ended."""
-    if key.attempt >= KEPT_LOGS:
-        await host.in_thread(_delete_logs, host, key, key.attempt - KEPT_LOGS)
+async def forget_old_logs(host: PodHost, key: rt.ContainerKey, *, keeps_runs: bool) -> None:
+    """Delete the logs that are no longer kept once `key` has ended. With `keeps_runs`, only their size is limited."""
+    if keeps_runs or key.attempt >= KEPT_LOGS:
+        await host.in_thread(_delete_logs, host, key, keeps_runs)
 
 
-def _delete_logs(host: PodHost, key: rt.ContainerKey, attempt: int) -> None:
-    for path in log_file(host, key).parent.glob(f"{attempt}.log*"):
-        path.unlink(missing_ok=True)
+def _delete_logs(host: PodHost, key: rt.ContainerKey, keeps_runs: bool) -> None:
+    attempt = key.attempt - KEPT_LOGS
+    if keeps_runs:
+        runs.prune(log_file(host, key))
+    else:
+        for path in log_file(host, key).parent.glob(f"{attempt}.log*"):
+            path.unlink(missing_ok=True)
     podlogs.remove_dangling_links(host.node.logs_root, key.pod)
     message_file(host, key).with_name(f"{attempt}-termination-log").unlink(missing_ok=True)
 

@@ -38,6 +38,7 @@ from node.pods import (
     podlogs,
     readdressing,
     remains,
+    requests,
     sandbox,
     sharing,
     storage,
@@ -63,7 +64,7 @@ from steersman_common.kubelet.rejections import READMISSION_S, back_off_message
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status, record_transitions
-from steersman_common.pods import handover
+from steersman_common.pods import handover, stopping
 from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.process.cancellation import cancel_and_wait
 
@@ -85,6 +86,8 @@ class PodWorker:
         self.local = local or _initial_local_state(pod, rfc3339(host.clock.now()))
         record_initial_amounts(pod, self.local)
         remains.record_origin(pod, self.local, host.assignments)
+        requests.adopt(pod, self.local)
+        self.is_suspended = False
         # The pod with the resources that this node has allocated.
         self.pod = allocated_pod(pod, self.local)
         host.allocations.give(self.pod)
@@ -183,6 +186,26 @@ class PodWorker:
             self.local.ended = (reason, message)
             self.changed(urgent=True)
 
+    def suspend(self, grace: float) -> bool:
+        """Stop the containers for a shutdown of the host, if the pod keeps them for the next boot. Return whether so."""
+        is_kept = self.local.fulfilled is not None
+        runs_again = self.pod.spec.restart_policy == "Always" or stopping.request_of(self.pod).stop
+        self.is_suspended = is_kept and runs_again and not self.stopping
+        if self.is_suspended:
+            for name in self.local.containers:
+                self._stop_instance(name, grace)
+        return self.is_suspended
+
+    def resume(self) -> None:
+        """Undo `suspend`, because the shutdown was cancelled."""
+        if self.is_suspended:
+            self.is_suspended = False
+            self._retry_now.set()
+
+    def _stop_instance(self, name: str, grace: float | None) -> bool:
+        worker = self._containers.workers.get(name)
+        return worker is not None and worker.stop(grace)
+
     def _reject(self, reason: str, why: str) -> None:
         """Fail a pod that this node cannot run, without starting it."""
         self._record_warning(reason, why)
@@ -277,6 +300,9 @@ class PodWorker:
                 self._follow_deadline()
                 if storage.limited(self.pod):
                     monitor_tasks.append(self.spawn(monitors.enforce_storage_limits(self)))
+                if self.local.fulfilled is not None:
+                    follower = requests.RequestFollower(self, self._stop_instance, self._retry_now.set)
+                    monitor_tasks.append(self.spawn(follower.run()))
                 with suppress(Stopping):
                     await self._prepare()
                     monitor_tasks.append(self.spawn(self._follow_pod_range()))

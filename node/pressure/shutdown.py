@@ -4,6 +4,8 @@ The manager holds a lock that delays a shutdown. When a shutdown begins, the nod
 The manager stops the ordinary pods, then the critical pods, waits until their statuses are reported, and releases the
 lock. If the shutdown is cancelled, the node becomes Ready again, and pods that were not yet stopped keep running.
 
+A pod with the container option `keep` is not ended. Only its containers stop, and they start again after the boot.
+
 The agent raises logind's InhibitDelayMaxSec to cover the grace period. If another file overrides that, the grace
 periods are shortened, where the kubelet would turn the feature off.
 """
@@ -122,6 +124,9 @@ class ShutdownManager:
             log.warning("%s", message)
             self._host.shutting_down = shutting_down
             self._host.events.node("Shutdown", message)
+            if not shutting_down:
+                for worker in self._workers.values():
+                    worker.resume()
             self._on_change()
 
     async def _stop_pods(self, inhibitor: Inhibitor, periods: ShutdownPeriods) -> None:
@@ -137,13 +142,14 @@ class ShutdownManager:
         uids = [uid for uid, worker in self._workers.items() if is_critical(worker.pod) == critical]
 
         def remaining() -> list[PodWorker]:
-            return [worker for uid in uids if (worker := self._workers.get(uid)) and not worker.torn_down]
+            return [worker for uid in uids if (worker := self._workers.get(uid)) and not _has_stopped(worker)]
 
         for worker in remaining():
+            grace_s = min(period_s, worker.pod.spec.termination_grace_period_seconds)
             if worker.stopping:  # it has completed or is being deleted, and keeps that outcome
                 worker.stop(period_s)
-            else:
-                worker.end("Terminated", NODE_SHUTDOWN, min(period_s, worker.pod.spec.termination_grace_period_seconds))
+            elif not worker.suspend(grace_s):
+                worker.end("Terminated", NODE_SHUTDOWN, grace_s)
         if not await self._wait_until(lambda: not remaining(), period_s + CLEANUP_S):
             log.warning("pods did not stop in time: %s", ", ".join(worker.pod.key for worker in remaining()))
 
@@ -156,3 +162,8 @@ class ShutdownManager:
     def _warn(self, message: str) -> None:
         self._problem = message
         self._host.events.lasting("GracefulShutdownProblem", message, lambda: self._problem == message)
+
+
+def _has_stopped(worker: PodWorker) -> bool:
+    running, _ = worker.local.running_and_ended()
+    return worker.torn_down or (worker.is_suspended and not running)

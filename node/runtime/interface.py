@@ -234,6 +234,7 @@ class ContainerSpec:
     stdin_once: bool = False  # its input is closed when the first attached client leaves
     tty: bool = False
     stop_signal: str = ""  # overrides the image's stop signal
+    keeps_layer: bool = False  # the next attempt with the same image gets this one's files, until `remove_layers`
     rootfs: str = ""  # a host directory to use as the root file system instead of the image
     target: str = ""  # a running container of the same pod, whose PID namespace this container joins
     labels: tuple[tuple[str, str], ...] = ()  # kept with the container, handed back by containers()
@@ -393,6 +394,7 @@ class LogOptions:
     stream: Stream | None = None  # None: both
     timestamps: bool = False  # begin each line with its time: RFC 3339, nanoseconds, UTC
     complete: bool = False  # raise OutputLost if requested output was discarded
+    all_runs: bool = False  # begin with the logs of the container's earlier attempts
 
 
 # --- the runtime --------------------------------------------------------------------------------------------------
@@ -498,8 +500,8 @@ class Runtime(Protocol):
         """Change a running container's resources. Raises NotFound, and RuntimeFailure as `update_sandbox` does."""
         ...
 
-    async def signal(self, container_id: str) -> bool:
-        """Send a container its stop signal. Return False if it is certain to ignore the signal. Raises NotFound."""
+    async def signal(self, container_id: str, name: str | None = None) -> bool:
+        """Send a signal, by default the stop signal. Return False if it is certain to be ignored. Raises NotFound."""
         ...
 
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
@@ -514,6 +516,14 @@ class Runtime(Protocol):
 
     async def remove(self, container_id: str) -> None:
         """Forget a container and its root file system; kills it if it still runs. Its log file stays. Idempotent."""
+        ...
+
+    async def pods_with_layers(self) -> list[str]:
+        """Return the UIDs of the pods that have started a container with `keeps_layer`."""
+        ...
+
+    async def remove_layers(self, pod_uid: str) -> None:
+        """Delete the layers that a pod's containers have kept. Remove the containers first. Idempotent."""
         ...
 
     async def containers(self) -> list[Container]:
@@ -532,10 +542,12 @@ class Runtime(Protocol):
         tty: bool = False,
         stdin: bool = False,
         size: tuple[int, int] | None = None,
+        user: Security | None = None,
     ) -> ExecProcess:
         """Run one more process in a running container, with its user, environment and directory.
 
         `size` is the width and height with which its terminal begins; a program may ask for it before any `resize`.
+        `user` replaces the container's user and groups.
         """
         ...
 

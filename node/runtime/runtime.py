@@ -24,7 +24,7 @@ from node.host.isolation import in_thread
 from node.runtime.background import BackgroundTasks
 from node.runtime.client import CALL_S, Containerd, explained, failure
 from node.runtime.containerd import snapshots_pb2
-from node.runtime.containers import execs, pause, volumewrites
+from node.runtime.containers import execs, layers, pause, volumewrites
 from node.runtime.containers.adoption import Reconciler
 from node.runtime.containers.creation import VOLUMES, ContainerCreator
 from node.runtime.containers.events import EventStream
@@ -55,6 +55,7 @@ from node.runtime.interface import (
     RuntimeEvent,
     Sandbox,
     SandboxSpec,
+    Security,
 )
 from node.runtime.oci import spec as oci
 from node.runtime.oci.cgroups import Cgroups, container_path, pod_path
@@ -212,8 +213,8 @@ class ContainerdRuntime:
     async def start_container(self, spec: ContainerSpec) -> Container:
         return await self._starter.start(spec)
 
-    async def signal(self, container_id: str) -> bool:
-        return await self._containers.signal(container_id)
+    async def signal(self, container_id: str, name: str | None = None) -> bool:
+        return await self._containers.signal(container_id, name)
 
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
         return await self._containers.stop(container_id, grace_seconds, signal)
@@ -236,6 +237,7 @@ class ContainerdRuntime:
         tty: bool = False,
         stdin: bool = False,
         size: tuple[int, int] | None = None,
+        user: Security | None = None,
     ) -> ExecProcess:
         container = self._containers.get_running(container_id)
         name = f"exec-{self._entropy.token(16)}"
@@ -244,7 +246,17 @@ class ContainerdRuntime:
         try:
             with explained("ExecError", f"container {container.key.container}"):
                 process = await execs.start(
-                    self._client, self._tasks, container_id, name, home, argv, tty=tty, stdin=stdin, size=size
+                    self._client,
+                    self._tasks,
+                    container_id,
+                    name,
+                    home,
+                    argv,
+                    tty=tty,
+                    stdin=stdin,
+                    size=size,
+                    user=user,
+                    pid=container.pid,
                 )
         except BaseException:
             release()
@@ -271,8 +283,8 @@ class ContainerdRuntime:
         await self._sandboxes.change_cgroup(path, resources, subject, swap=self._creator.limits.swap)
 
     async def layer(self, container_id: str) -> Layer:
-        self._containers.get(container_id)
-        request = snapshots_pb2.UsageRequest(snapshotter=self._client.snapshotter, key=container_id)
+        key = self._containers.snapshot_key(container_id)
+        request = snapshots_pb2.UsageRequest(snapshotter=self._client.snapshotter, key=key)
         try:
             response = await self._client.snapshots.Usage(request, metadata=self._client.metadata, timeout=CALL_S)
         except grpc.aio.AioRpcError as error:
@@ -280,6 +292,14 @@ class ContainerdRuntime:
                 raise NotFound(f"container {container_id} has no layer: it was removed") from None
             raise failure(error, "InternalError", "measuring a layer") from error
         return Layer(response.size, response.inodes)
+
+    async def pods_with_layers(self) -> list[str]:
+        with explained(RUNTIME_UNAVAILABLE, "list the kept layers"):
+            return await layers.pods(self._client)
+
+    async def remove_layers(self, pod_uid: str) -> None:
+        with explained("RemoveContainerError", "remove the kept layers"):
+            await layers.remove(self._client, pod_uid)
 
     async def written_volumes(self, container_id: str) -> list[str]:
         container = self._containers.get_running(container_id)

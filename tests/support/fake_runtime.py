@@ -45,6 +45,7 @@ from node.runtime.interface import (
     RuntimeFailure,
     Sandbox,
     SandboxSpec,
+    Security,
     Stream,
 )
 from node.runtime.stdio.logs import timestamp
@@ -75,6 +76,8 @@ class FakeRuntime:
         self.in_cluster: set[str] = set()  # the names in `registry` that the cluster's own registry has
         self.pulls: list[tuple[str, tuple[RegistryAuth, ...]]] = []
         self.stops: list[tuple[str, float, int | None]] = []  # container, grace, signal
+        self.kept_layers: set[str] = set()  # by pod
+        self.named_signals: list[str] = []
         self.signalled: list[str] = []  # containers that were sent their stop signal
         self.shown: dict[str, str] = {}  # images by the place where their files are
         self.updates: list[tuple[str, Resources]] = []  # a pod's uid or a container's name, what it may use since
@@ -213,6 +216,8 @@ class FakeRuntime:
             assert spec.key.pod_uid in self._sandboxes, f"pod {spec.key.pod_uid} has no sandbox"
             self._next_pid += 1
             self.specs[container_id] = spec
+            if spec.keeps_layer:
+                self.kept_layers.add(spec.key.pod_uid)
             self._containers[container_id] = Container(
                 id=container_id,
                 key=spec.key,
@@ -236,9 +241,14 @@ class FakeRuntime:
             raise NotFound(f"container {container.key.container} has exited")
         self.updates.append((container.key.container, resources))
 
-    async def signal(self, container_id: str) -> bool:
+    async def signal(self, container_id: str, name: str | None = None) -> bool:
         self._raise("signal")
         self._container(container_id)
+        if name is not None:
+            self.named_signals.append(name)
+            if name == "SIGKILL":
+                self.exit(container_id, 128 + signals.SIGKILL)
+            return True
         self.signalled.append(container_id)
         if self.obeys_signals:
             self.exit(container_id, 128 + signals.SIGTERM)
@@ -260,6 +270,13 @@ class FakeRuntime:
         if container_id in self._containers:
             self.exit(container_id, 128 + signals.SIGKILL)
             del self._containers[container_id]
+
+    async def pods_with_layers(self) -> list[str]:
+        return sorted(self.kept_layers)
+
+    async def remove_layers(self, pod_uid: str) -> None:
+        self._raise("remove_layers")
+        self.kept_layers.discard(pod_uid)
 
     async def containers(self) -> list[Container]:
         return list(self._containers.values())
@@ -284,6 +301,7 @@ class FakeRuntime:
         tty: bool = False,
         stdin: bool = False,
         size: tuple[int, int] | None = None,
+        user: Security | None = None,
     ) -> ExecProcess:
         self.execs.append((tuple(argv), tty, stdin, size))
         self._raise("exec")

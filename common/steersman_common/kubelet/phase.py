@@ -87,4 +87,4 @@ def _regular_containers_that_ran(pod: Pod, local: PodLocal) -> list[ContainerLoc
 
 def _ran(state: ContainerLocal) -> bool:
     """Return whether the container has ever left the Waiting state."""
-    return state.last is not None or not isinstance(state.state, Waiting)
+    return bool(state.container_id) or state.last is not None or not isinstance(state.state, Waiting)

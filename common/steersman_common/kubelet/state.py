@@ -99,6 +99,7 @@ class ContainerLocal(Struct):
     is_post_start_pending: bool = False  # the running instance's postStart hook has not succeeded
     stop: StopProgress | None = None  # set while the running instance is being stopped
     paused: Waiting | None = None  # what the status shows while the running instance is frozen for lack of disk space
+    layer_image: str = ""  # with the container option `keep`: the spec's image when the last instance started
 
     @property
     def is_serving(self) -> bool:
@@ -127,6 +128,13 @@ class ResizeLocal(Struct):
     message: str
     generation: int  # the pod generation that requested the resize
     since: str
+
+
+class Fulfilled(Struct, frozen=True):
+    """The last request that the agent has carried out (see `pods.stopping`)."""
+
+    serial: int
+    is_stop: bool
 
 
 class PodLocal(Struct):
@@ -163,6 +171,7 @@ class PodLocal(Struct):
     namespace_uid: str = ""  # empty until the agent knows it
     workload: Owner | None = None  # the controller of the pod's ReplicaSet or Job
     open_ports: tuple[str, ...] | None = None  # only while the pod is a starting replacement (see `pods.handover`)
+    fulfilled: Fulfilled | None = None  # only with the container option `keep`
 
     def every(self) -> list[ContainerLocal]:
         """All containers, init containers first."""

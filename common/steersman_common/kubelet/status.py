@@ -32,7 +32,7 @@ from steersman_common.kubelet.state import (
     Terminated,
     Waiting,
 )
-from steersman_common.pods import handover
+from steersman_common.pods import handover, stopping
 from steersman_common.pods.containeroptions import HEALTHY
 from steersman_common.pods.podfeatures import UNSUPPORTED
 from steersman_common.pods.resources import pod_totals, qos_class
@@ -51,6 +51,7 @@ OWN_CONDITIONS = (
     RESIZE_IN_PROGRESS,
     HEALTHY,
     handover.STARTING,
+    stopping.STOPPED_CONDITION,
 )
 LOW_ON_RESOURCE = "The node was low on resource"  # starts the message of a node-pressure eviction
 NODE_SHUTDOWN = "Pod was terminated in response to imminent node shutdown."
@@ -73,6 +74,10 @@ def deadline_failure(pod: Pod) -> tuple[str, str]:
 def _verdicts(pod: Pod, local: PodLocal, current_phase: str) -> dict[str, Verdict]:
     """Evaluate the pod's conditions, by type."""
     verdicts: dict[str, Verdict] = {READY_TO_START: (local.sandbox_ready, "", "")}
+    if local.fulfilled is not None:
+        verdicts[READY_TO_START] = (local.sandbox_ready, stopping.TAKES_REQUESTS, "")
+        reason = stopping.reason_for(local.fulfilled.serial)
+        verdicts[stopping.STOPPED_CONDITION] = (local.fulfilled.is_stop, reason, "")
     if local.unsupported:
         verdicts[READY_TO_START] = (False, UNSUPPORTED, local.unsupported)
     if _can_restart_all(pod):

@@ -79,7 +79,7 @@ class Reconciler:
         if not self.ready.is_set():
             await self._images.load()
             for record in container_list.containers:
-                if LABEL + "pod-uid" in record.labels and record.id not in self._containers.entries:
+                if records.is_instance(record) and record.id not in self._containers.entries:
                     try:
                         await self._adopt(record, tasks.get(record.id))
                     except grpc.aio.AioRpcError:
@@ -98,7 +98,7 @@ class Reconciler:
             await self._containers.discard(record.id)
             return
         container = records.container(record, started, task.pid if task is not None else 0, self._clock)
-        entry = Entry(container, signals.number_of(record.labels[LABEL + "stop-signal"]))
+        entry = Entry(container, signals.number_of(record.labels[LABEL + "stop-signal"]), record.snapshot_key)
         self._containers.entries[record.id] = entry
         fifos: dict[Stream, Path] = {s: home / s for s in ("stdout", "stderr") if (home / s).is_fifo()}
         if task is not None and fifos:

@@ -2,7 +2,7 @@
 
 The snapshot and the record are created concurrently, except for an image's first container, where the record needs
 /etc/passwd from the snapshot. The snapshot needs no lease. It is labelled as a garbage collection root, and the agent
-removes it explicitly.
+removes it explicitly. A snapshot that outlives the container comes from `layers`.
 
 The container's own files are in its home directory, `<state>/containers/<id>`:
 
@@ -30,7 +30,8 @@ import msgspec
 from node.host.isolation import in_thread
 from node.runtime.client import CALL_S, Containerd, explained, run_both, wrap
 from node.runtime.containerd import containers_pb2, snapshots_pb2, tasks_pb2, types_pb2
-from node.runtime.containers import fileaccess, records, rootfs
+from node.runtime.containers import fileaccess, records, removal, rootfs
+from node.runtime.containers import layers as kept
 from node.runtime.containers.imagevolumes import GC_ROOT
 from node.runtime.containers.records import LABEL
 from node.runtime.images.pull import Images
@@ -119,6 +120,11 @@ class ContainerCreator:
             except OSError as error:
                 raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{error_prefix}: {error}") from error
         with explained(CREATE_CONTAINER_ERROR, error_prefix):
+            if spec.keeps_layer and spec.image.chain_id not in self._passwd:
+                # Other pods get the same users, so never read them from files that a container may have changed.
+                unchanged = await self._prepare_snapshot(container_id, replace(spec, keeps_layer=False))
+                await self._read_user_database(spec.image.chain_id, unchanged)
+                await removal.remove_snapshot(self._client, container_id)
             if spec.image.chain_id in self._passwd:
                 layers, user = await run_both(
                     self._prepare_snapshot(container_id, spec),
@@ -211,6 +217,8 @@ class ContainerCreator:
             labels={GC_ROOT: "true", LABEL + "pod-uid": spec.key.pod_uid},
         )
         try:
+            if spec.keeps_layer:
+                return await kept.prepare(self._client, spec)
             response = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.NOT_FOUND:
@@ -261,9 +269,9 @@ class ContainerCreator:
                 labels=records.labels(spec),
                 image=spec.image.name,
                 runtime=containers_pb2.Container.Runtime(name=runtime, options=options),
-                spec=wrap("types.containerd.io/opencontainers/runtime-spec/1/Spec", msgspec.json.encode(document)),
+                spec=wrap(records.OCI_SPEC, msgspec.json.encode(document)),
                 snapshotter=self._client.snapshotter,
-                snapshot_key=container_id,
+                snapshot_key=kept.snapshot_key(container_id, spec),
             )
         )
         await self._client.containers.Create(request, metadata=self._client.metadata, timeout=CALL_S)

@@ -22,6 +22,13 @@ from steersman.clock import Clock
 
 LABEL = "steersman/"  # the prefix of our labels on containers and snapshots
 USER_LABEL = LABEL + "label."
+HOLDER_LABEL = LABEL + "layer-of"  # of a record that only holds the layer of the container with this name
+OCI_SPEC = "types.containerd.io/opencontainers/runtime-spec/1/Spec"
+
+
+def is_instance(record: containers_pb2.Container) -> bool:
+    """Whether a record is that of a pod's container, and not a layer's holder, or made by hand with `ctr`."""
+    return LABEL + "pod-uid" in record.labels and HOLDER_LABEL not in record.labels
 
 
 def labels(spec: ContainerSpec) -> dict[str, str]:

@@ -12,7 +12,7 @@ import grpc.aio
 
 from node.runtime.client import CALL_S, Containerd, ignoring
 from node.runtime.containerd import containers_pb2, snapshots_pb2, tasks_pb2
-from node.runtime.containers.records import LABEL
+from node.runtime.containers.records import LABEL, is_instance
 
 
 async def delete_task(client: Containerd, container_id: str) -> None:
@@ -47,9 +47,9 @@ async def delete_record(client: Containerd, container_id: str) -> None:
     await ignoring(call, grpc.StatusCode.NOT_FOUND)
 
 
-async def remove_snapshot(client: Containerd, container_id: str) -> None:
+async def remove_snapshot(client: Containerd, key: str) -> None:
     """Delete the snapshot that a container wrote to."""
-    request = snapshots_pb2.RemoveSnapshotRequest(snapshotter=client.snapshotter, key=container_id)
+    request = snapshots_pb2.RemoveSnapshotRequest(snapshotter=client.snapshotter, key=key)
     call = client.snapshots.Remove(request, metadata=client.metadata, timeout=CALL_S)
     await ignoring(call, grpc.StatusCode.NOT_FOUND)
 
@@ -60,8 +60,7 @@ async def leftovers(client: Containerd) -> set[str]:
     tasks = await client.tasks.List(tasks_pb2.ListTasksRequest(), metadata=metadata, timeout=CALL_S)
     records = await client.containers.List(containers_pb2.ListContainersRequest(), metadata=metadata, timeout=CALL_S)
     ids = {record.id for record in records.containers} | {task.container_id or task.id for task in tasks.tasks}
-    # Containers started by hand with `ctr` are left alone.
-    ids -= {record.id for record in records.containers if LABEL + "pod-uid" not in record.labels}
+    ids -= {record.id for record in records.containers if not is_instance(record)}
     request = snapshots_pb2.ListSnapshotsRequest(snapshotter=client.snapshotter)
     async for response in client.snapshots.List(request, metadata=metadata, timeout=CALL_S):
         ids |= {info.name.rpartition("/")[2] for info in response.info if LABEL + "pod-uid" in info.labels}

@@ -18,6 +18,7 @@ from node.runtime.background import BackgroundTasks
 from node.runtime.client import is_shim_exit
 from node.runtime.containers import pause, records, signals
 from node.runtime.containers.creation import ContainerCreator, Process
+from node.runtime.containers.layers import snapshot_key
 from node.runtime.containers.tracking import Containers, Entry
 from node.runtime.interface import (
     CREATE_CONTAINER_CONFIG_ERROR,
@@ -109,7 +110,7 @@ class ContainerStarter:
             user=user,
             stop_signal=signals.canonical_name(stop_signal),
         )
-        entry = Entry(container, signals.number_of(stop_signal))
+        entry = Entry(container, signals.number_of(stop_signal), snapshot_key(container_id, spec))
         self._containers.entries[container_id] = entry
         if early_exit is not None:
             self._containers.finish(entry, *early_exit)

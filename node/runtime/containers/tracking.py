@@ -56,6 +56,7 @@ class Entry:
 
     container: Container
     stop_signal: int
+    snapshot_key: str
     exited: asyncio.Event = field(default_factory=asyncio.Event)
     finishing: asyncio.Task[None] | None = None
     execs: set[asyncio.Future[None]] = field(default_factory=set)  # see `Containers.hold_task`
@@ -88,6 +89,9 @@ class Containers:
 
     def get(self, container_id: str) -> Container:
         return self._entry(container_id).container
+
+    def snapshot_key(self, container_id: str) -> str:
+        return self._entry(container_id).snapshot_key
 
     def get_running(self, container_id: str) -> Container:
         container = self.get(container_id)
@@ -219,12 +223,13 @@ class Containers:
 
     # --- stopping and removing ------------------------------------------------------------------------------------
 
-    async def signal(self, container_id: str) -> bool:
+    async def signal(self, container_id: str, name: str | None = None) -> bool:
         entry = self._entry(container_id)
         if entry.exited.is_set():
             return True
-        is_ignored = signals.is_ignored(entry.container.pid, entry.stop_signal)
-        await self._kill(entry, entry.stop_signal)
+        number = entry.stop_signal if name is None else signals.number_of(name)
+        is_ignored = signals.is_ignored(entry.container.pid, number)
+        await self._kill(entry, number)
         return not is_ignored
 
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:

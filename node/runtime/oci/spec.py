@@ -23,7 +23,7 @@ from node.runtime.interface import (
 from node.runtime.oci import cgroups
 from node.runtime.oci.selinux import Labels
 from node.runtime.oci.userns import IDS
-from node.runtime.oci.users import User
+from node.runtime.oci.users import OWN_HOME, User
 from steersman_common.kubelet.capabilities import ALL_CAPABILITIES
 from steersman_common.kubelet.mounts import absolute, depth
 
@@ -146,6 +146,7 @@ def build(
         "linux": linux,
         "annotations": {
             **dict(spec.annotations),
+            **({OWN_HOME: "true"} if "HOME" in dict(spec.env) else {}),
             # containerd's shim for runc keeps containers with the same group in one shim process.
             "io.containerd.runc.v2.group": spec.sandbox.pod_uid,
         },

@@ -6,7 +6,7 @@ A cursor keeps its unread files open, so a rotation takes nothing from a reader 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from io import FileIO
 from pathlib import Path
@@ -46,9 +46,9 @@ def blocks_before(file: FileIO, end: int) -> Iterator[tuple[int, bytes]]:
 class Cursor:
     """The unread part of a log: `files`, oldest first, from `offset` in the first of them."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, earlier: Sequence[Path] = ()) -> None:
         self._path = path
-        self.files = _open_all(path)
+        self.files = _open_all(*earlier, path)
         self.offset = 0
         self.has_skipped = False  # files were rotated away before this cursor could open them
 
@@ -92,21 +92,22 @@ class Cursor:
             self.next_file()
 
 
-def _open_all(path: Path) -> list[FileIO]:
-    """Open a log's files, oldest first. Start over if one is renamed meanwhile."""
+def _open_all(*paths: Path) -> list[FileIO]:
+    """Open the files of logs, oldest first. Start over if one is renamed meanwhile."""
     while True:
-        inodes = _inodes(path)
+        inodes = _inodes(paths)
         with ExitStack() as opened, suppress(FileNotFoundError):
             files = [opened.enter_context(FileIO(name)) for name in inodes]
-            if _inodes(path) == inodes:
+            if _inodes(paths) == inodes:
                 opened.pop_all()
                 return files
 
 
-def _inodes(path: Path) -> dict[Path, int]:
+def _inodes(paths: Sequence[Path]) -> dict[Path, int]:
     inodes = {}
-    for number in reversed(range(MAX_FILES)):
-        name = rotated(path, number)
-        with suppress(FileNotFoundError):
-            inodes[name] = name.stat().st_ino
+    for path in paths:
+        for number in reversed(range(MAX_FILES)):
+            name = rotated(path, number)
+            with suppress(FileNotFoundError):
+                inodes[name] = name.stat().st_ino
     return inodes

@@ -16,9 +16,10 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from node.runtime.interface import LogOptions, NotFound, OutputLost
+from node.runtime.stdio import runs
 from node.runtime.stdio.logfiles import Cursor
 from node.runtime.stdio.loglines import Lines
-from node.runtime.stdio.logs import MAX_FILE_BYTES, MAX_FILES, LogWriter, loss_marker
+from node.runtime.stdio.logs import MAX_FILE_BYTES, MAX_FILES, LogWriter, Loss, loss_marker
 from node.runtime.stdio.logseek import TimeIndex, seek_tail
 
 _KEPT: Final = f"a node keeps the last {MAX_FILES * MAX_FILE_BYTES >> 20} MiB of a container's output"
@@ -68,9 +69,14 @@ class LogReader:
         """Serve one client. This runs in the thread."""
         lines = Lines(options)
         wants_all = options.complete and options.tail_lines is None and options.since is None
-        with closing(Cursor(path)) as cursor:
-            misses_start = wants_all and loss_marker(path, "expired").exists()
-            reports_drops = wants_all or (options.complete and not loss_marker(path, "dropped").exists())
+        earlier = runs.before(path) if options.all_runs else []
+
+        def has_lost(loss: Loss) -> bool:
+            return any(loss_marker(log, loss).exists() for log in (*earlier, path))
+
+        with closing(Cursor(path, earlier)) as cursor:
+            misses_start = wants_all and has_lost("expired")
+            reports_drops = wants_all or (options.complete and not has_lost("dropped"))
             if not cursor.files and not follow:
                 raise NotFound(f"log file {path} not found")
             if options.tail_lines is not None:
@@ -91,7 +97,7 @@ class LogReader:
         yield _Turn(output + lines.flush())
         if misses_start:
             raise OutputLost(f"its beginning was rotated away, because {_KEPT}")
-        if reports_drops and loss_marker(path, "dropped").exists():
+        if reports_drops and has_lost("dropped"):
             raise OutputLost("the node could not write a part of it: check the free space on the node's disk")
         yield _Turn(is_last=True)
 
