@@ -55,7 +55,7 @@ from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, En
 from steersman.types.core import ObjectReference
 from steersman_common.network.targetports import target_port
 from steersman_common.network.virtualaddresses import is_virtual
-from steersman_common.pods import failover, handover
+from steersman_common.pods import failover, handover, stopping
 from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.wellknown import (
     CONTROL_PLANE_LABEL,
@@ -155,7 +155,7 @@ def _backends(view: View, now: dt.datetime, plan: Plan) -> list[tuple[Pod, tuple
     backends = []
     has_ready_pod = False
     for pod in view.pods:
-        if pod.finished:
+        if pod.finished or stopping.is_stopped(pod):
             continue
         all_ports = _ports(view.service, pod)
         ports = _usable_ports(view.service, pod, all_ports, now, plan)
@@ -502,6 +502,7 @@ def _endpoint_fields(pod: Pod) -> tuple[Any, ...]:
         failover.is_superseded(pod),
         handover.open_ports(pod),
         pod.finished,
+        stopping.is_stopped(pod),
         pod.deleting,
         pod.spec.node_name,
     )

@@ -41,6 +41,7 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Plan, Re
 from steersman._wallclock import elapsed_s
 from steersman.types import Node
 from steersman.types.apps import DaemonSetStatus, RollingUpdateDaemonSet
+from steersman_common.pods import stopping
 from steersman_common.wellknown import CONTROLLER_REVISION_HASH
 
 NAME: Final = "daemonset-controller"
@@ -262,7 +263,8 @@ def _write_pods(state: _Round, failure: Failure | None) -> None:
     ds, plan = state.ds, state.plan
     refused = failure is not None and failure.verb == "create"
     template = template_of(ds.spec.template)
-    for node in state.missing[: 1 if refused else BURST]:
+    missing = [] if stopping.is_workload_stopped(ds.metadata.annotations) else state.missing
+    for node in missing[: 1 if refused else BURST]:
         plan.add(create_pod(ds, daemon_pod(ds, template, state.digest, node)), f"create a pod on node {node}")
     for pod, reason in list(state.surplus.values())[:BURST]:
         plan.add(delete_pod(ds, pod), f"delete pod {pod.name}: {reason}")

@@ -75,6 +75,7 @@ from steersman.clock import rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types.batch import JobStatus, UncountedTerminatedPods
 from steersman.types.meta import Condition
+from steersman_common.pods import stopping
 
 NAME = "job-controller"
 MANAGED_BY = "kubernetes.io/job-controller"
@@ -274,7 +275,7 @@ def _sync_pods(state: _Round) -> None:
         return
     reserved = len(state.terminating) if policies.replaces_only_failed(job) else 0
     missing = desired - reserved - len(state.active)
-    if missing <= 0:
+    if missing <= 0 or stopping.is_workload_stopped(job.metadata.annotations):
         return
     if job.spec.backoff_limit_per_index is None:
         wait = policies.backoff_remaining(*policies.failures_in_a_row(state.pods, job), state.now)

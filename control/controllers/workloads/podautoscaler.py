@@ -53,7 +53,7 @@ from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types import Namespace, Node, Service
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
 from steersman_common import scaledtozero
-from steersman_common.pods import surges
+from steersman_common.pods import stopping, surges
 from steersman_common.settings import is_enabled
 from steersman_common.wellknown import PROMETHEUS_SCRAPE
 
@@ -376,6 +376,8 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             return replace(view, selector_problem=("SelectorRequired", "InvalidSelector", message))
         self._selectors[autoscaler.uid] = selector
         pods = self._pods.list(key[0], selector)
+        if any(map(stopping.is_stopped, pods)):  # scaling is disabled, as for a target that somebody has scaled to zero
+            return replace(view, scale=Scale(0, 0, scale.selector))
         if competitors := self._competitors(autoscaler, pods):
             names = ", ".join(sorted((autoscaler.name, *competitors)))
             message = f"pods by selector {scale.selector} are controlled by multiple HPAs: {names}"

@@ -50,11 +50,11 @@ from control.controllers.workloads.pods import (
     pod_document,
     template_of,
 )
-from control.views.kinds import Pod, ReplicaSet, ReplicationController
+from control.views.kinds import Deployment, Pod, ReplicaSet, ReplicationController
 from steersman import Cache
 from steersman._reconciliation.intents import Failure, Plan, Result, UpdateStatus
 from steersman.types.apps import ReplicaSetStatus
-from steersman_common.pods import exits, handover
+from steersman_common.pods import exits, handover, stopping
 
 NAME = "replicaset-controller"
 
@@ -71,6 +71,7 @@ class View:
         failure: The reason why a write of the previous reconciliation failed.
         states: The number of pods in each state. If this is set, no individual pod needs attention, and `pods` is
             empty.
+        is_stopped: Its Deployment is stopped, so it gets no new pods.
     """
 
     replica_set: ReplicaSet | ReplicationController
@@ -78,6 +79,7 @@ class View:
     pods_by_node: Mapping[str, int] = field(default_factory=dict)
     failure: Failure | None = None
     states: Mapping[PodState, int] | None = None
+    is_stopped: bool = False
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -93,7 +95,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if not rs.deleting:
         missing = rs.spec.replicas - _count_active(states)
         exited = exits.recorded(rs.metadata.annotations).keys() - {pod.name for pod in active}
-        if missing > len(exited):
+        if missing > len(exited) and not view.is_stopped:
             _create_pods(view, missing - len(exited), states, plan)
         elif missing < 0:
             _delete_pods(view, active, -missing, plan)
@@ -196,6 +198,10 @@ def _conditions(view: View, now: dt.datetime) -> tuple[Any, ...]:
     return conditions.put(existing, conditions.build(existing, "ReplicaFailure", "True", reason, failure.message, now))
 
 
+def _is_stopped(deployment: Deployment | None) -> bool:
+    return deployment is not None and stopping.is_workload_stopped(deployment.metadata.annotations)
+
+
 class ReplicaSetController(Controller[NamespacedName, View]):
     """Reconciles a ReplicaSet when it or one of its pods changes."""
 
@@ -208,10 +214,18 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         self._sets: Cache[Any] = context.cache(self.kind, owner=controller_uid)
         self._pods = Dependents(context, Pod, self._sets)
         self._counts = PodCounts(self._pods.cache, self.kind)
+        self._deployments = context.cache(Deployment)
 
     def watch(self, enqueue: Enqueue) -> None:
         enqueue_changed(self._sets, enqueue)
         self._pods.watch(enqueue)
+
+        def deployment_changed(old: Deployment | None, new: Deployment | None) -> None:
+            if new is not None and _is_stopped(old) != _is_stopped(new):
+                for rs in self._sets.by_index("owner", new.uid):
+                    enqueue((rs.namespace, rs.name), new.metadata.revision)
+
+        self._deployments.subscribe(deployment_changed)
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
         rs = self._sets.get(*key)
@@ -220,10 +234,15 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         states = self._counts.of(rs, times=rs.spec.min_ready_seconds > 0)
         surplus = _count_active(states) > rs.spec.replicas or _count_superseded(states) > 0
         has_exits = exits.EXITED in rs.metadata.annotations
+        owner = rs.metadata.controller
+        deployment = (
+            self._deployments.get(rs.namespace, owner.name) if owner and owner.kind == Deployment.KIND else None
+        )
+        is_stopped = _is_stopped(deployment)
         if not (surplus or has_exits or self._pods.without_controller(rs) or self._has_pods_to_release(rs, states)):
-            return View(rs, failure=failure, states=states)
+            return View(rs, failure=failure, states=states, is_stopped=is_stopped)
         # The number of pods per node is needed only to choose pods to delete.
-        return View(rs, self._pods.of(rs), self._pods_by_node(rs) if surplus else {}, failure)
+        return View(rs, self._pods.of(rs), self._pods_by_node(rs) if surplus else {}, failure, is_stopped=is_stopped)
 
     def _has_pods_to_release(self, rs: ReplicaSet | ReplicationController, states: Mapping[PodState, int]) -> bool:
         selector = selector_of(rs)

@@ -25,6 +25,7 @@ from steersman.types import KubeObject, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.proxy import ASLEEP, STOPPED
 from steersman_common import scaledtozero
+from steersman_common.pods import stopping
 
 Workload = Deployment | StatefulSet | ReplicaSet | ReplicationController | DaemonSet
 
@@ -68,14 +69,18 @@ def state_of(workloads: list[Workload], autoscaler: HorizontalPodAutoscaler | No
     """Return the `Route.workload` of an autoscaler's workloads, or of those that have no autoscaler."""
     if any(map(_has_replicas, workloads)):
         return ""
-    if autoscaler is not None and scaledtozero.may_wake(autoscaler):
-        return ASLEEP
-    if autoscaler is not None and autoscaler.status.current_replicas != 0:
-        return ""
+    is_marked = any(stopping.is_workload_stopped(workload.metadata.annotations) for workload in workloads)
+    if autoscaler is not None and not is_marked:
+        if scaledtozero.may_wake(autoscaler):
+            return ASLEEP
+        if autoscaler.status.current_replicas != 0:
+            return ""
     return "" if any(scaledtozero.is_restarting(workload.metadata) for workload in workloads) else STOPPED
 
 
 def _has_replicas(workload: Workload) -> bool:
+    if stopping.is_workload_stopped(workload.metadata.annotations):
+        return False
     return isinstance(workload, DaemonSet) or workload.spec.replicas != 0
 
 
@@ -102,7 +107,13 @@ _decode_template: Final = msgspec.json.Decoder(KubeObject).decode
 
 def _workload_facts(workload: Workload) -> object:
     metadata = workload.metadata
-    return _has_ready_pod(workload), metadata.generation, metadata.controller, scaledtozero.is_restarting(metadata)
+    return (
+        _has_ready_pod(workload),
+        _has_replicas(workload),
+        metadata.generation,
+        metadata.controller,
+        scaledtozero.is_restarting(metadata),
+    )
 
 
 def _autoscaler_facts(autoscaler: HorizontalPodAutoscaler) -> object:

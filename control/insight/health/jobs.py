@@ -17,6 +17,7 @@ from control.insight.health.workloads import own_pods, refusal
 from steersman.clock import rfc3339
 from steersman.types import CronJob, Job
 from steersman.types.meta import Condition
+from steersman_common.pods import stopping
 
 START_DELAY_S: Final = 10  # a run counts as late only after this delay
 RECENT_JOBS: Final = 3  # of a CronJob. A Job that has just started says nothing yet, so the ones before it count.
@@ -31,6 +32,8 @@ def of_job(job: Job, cluster: Cluster) -> Health:
         return wrong(Reason.FAILED, failed.message or failed.reason)
     if job.spec.suspend or job.spec.parallelism == 0:
         return fine(Reason.STOPPED, "it is suspended" if job.spec.suspend else "its parallelism is 0")
+    if stopping.is_workload_stopped(job.metadata.annotations):
+        return fine(Reason.STOPPED, "it is stopped")
     pods, attempts = own_pods(job, (job,), cluster)
     results = [of_pod(pod, cluster) for pod in pods]
     if len(pods) < (job.spec.parallelism or 1):

@@ -14,6 +14,7 @@ from control.insight.ref import Ref
 from steersman.types import Event, Node, Pod
 from steersman.types.core import ContainerStatus
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.pods import stopping
 from steersman_common.pods.references import claim_name, claim_names
 from steersman_common.wellknown import NODE_NOT_READY
 
@@ -37,6 +38,8 @@ def _of_pod(pod: Pod, cluster: Cluster) -> Health:
         return fine(Reason.COMPLETED)
     if pod.status.phase == "Failed":
         return _of_failed(pod, cluster)
+    if stopping.is_stopped(pod) and not pod.deleting:
+        return fine(Reason.STOPPED, "it is stopped")
     if (pod.deleting or not pod.ready) and pod.spec.node_name and (outage := _node_outage(pod, cluster)):
         return outage
     if pod.deleting:

@@ -10,6 +10,7 @@ from control.insight.ref import Ref
 from steersman.selectors import from_labels
 from steersman.types import Job, KubeObject, Pod, ReplicaSet, Service
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.pods import stopping
 from steersman_common.pods.references import claim_names
 
 
@@ -57,7 +58,11 @@ def _by_selector(namespace: str, cluster: Cluster) -> LabelIndex[Service]:
 def endpoints(service: Service, cluster: Cluster) -> list[Pod]:
     """Return the pods that receive the traffic of a Service with a selector."""
     unready_too = service.spec.publish_not_ready_addresses
-    return [pod for pod in selected_pods(service, cluster) if pod.ready or (unready_too and pod.status.pod_ip)]
+    return [
+        pod
+        for pod in selected_pods(service, cluster)
+        if pod.ready or (unready_too and pod.status.pod_ip and not stopping.is_stopped(pod))
+    ]
 
 
 def users_of(claim: PersistentVolumeClaim, cluster: Cluster) -> list[Pod]:

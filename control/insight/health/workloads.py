@@ -26,7 +26,7 @@ from steersman.types import (
     StatefulSet,
 )
 from steersman.types.meta import Condition
-from steersman_common.pods import exits, failover
+from steersman_common.pods import exits, failover, stopping
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
 PodOwner = Replicated | DaemonSet | Job
@@ -36,6 +36,8 @@ OF_NODE: Final = "The node "  # starts the message of an eviction that is not ab
 
 def of_replicated(workload: Replicated, cluster: Cluster) -> Health:
     """Judge a Deployment, ReplicaSet, ReplicationController or StatefulSet."""
+    if stopping.is_workload_stopped(workload.metadata.annotations):
+        return fine(Reason.STOPPED, "it is stopped")
     desired = workload.spec.replicas
     if not desired and waiting_autoscaler(Ref.of(workload), cluster):
         return fine(Reason.ASLEEP, "it is asleep until there is load")
@@ -67,6 +69,8 @@ def of_replicated(workload: Replicated, cluster: Cluster) -> Health:
 
 
 def of_daemon_set(daemon_set: DaemonSet, cluster: Cluster) -> Health:
+    if stopping.is_workload_stopped(daemon_set.metadata.annotations):
+        return fine(Reason.STOPPED, "it is stopped")
     desired = daemon_set.status.desired_number_scheduled
     pods, _ = own_pods(daemon_set, (daemon_set,), cluster)
     results = [of_pod(pod, cluster) for pod in pods]

@@ -43,7 +43,7 @@ from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector, OwnerReference
 from steersman_common.annotations import EXPECTED_UNREADY, JOB_FAILED
 from steersman_common.backups.savedobjects import controller_of
-from steersman_common.pods import failover
+from steersman_common.pods import failover, stopping
 from steersman_common.pods.references import claim_names
 from steersman_common.volumes.trash import IN_THE_WAY
 from steersman_common.wellknown import NODE_NOT_READY
@@ -155,6 +155,9 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
     if pod.status.phase == "Failed" and pod.status.reason and JOB_FAILED not in pod.metadata.annotations:
         yield rejections.ended(view, pod, workload)
         return
+    if stopping.is_stopped(pod) and not pod.deleting:
+        yield stopped()
+        return
     if not pod.spec.node_name:
         unbound = view.get(views.Pod, pod.namespace, pod.name)
         assert unbound is not None
@@ -191,6 +194,12 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
         returns = [rfc3339(silence.ended) for silence in outages.silences_of(view, pod)]
         age = view.age(max([since or "", *returns]))
         yield Explanation(grade=Grade.FINE, state=f"is running on {pod.spec.node_name} and has been ready for {age}")
+
+
+def stopped() -> Explanation:
+    """Explain a pod or workload whose containers somebody has stopped."""
+    cause = Cause("compose-stopped", "`steer compose stop` or `kill` has stopped it")
+    return replace(note("is not running", cause, "start it with `steer compose start`"), grade=Grade.PAST)
 
 
 def absent_node(view: View, name: str, workload: str) -> Explanation | None:

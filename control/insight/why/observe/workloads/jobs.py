@@ -49,6 +49,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import CronJob, Job, Pod
+from steersman_common.pods import stopping
 from steersman_common.text.shell import shell_command
 
 SLOW_OR_HUNG: Final = (
@@ -79,6 +80,9 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         return
     if job.spec.suspend:
         yield _suspended(job, "is not running")
+        return
+    if stopping.is_workload_stopped(job.metadata.annotations):
+        yield pods.stopped()
         return
     if job.spec.parallelism == 0:
         cause = Cause("parallelism-zero", "its parallelism is 0")

@@ -43,6 +43,7 @@ from steersman.types import (
     Pod,
     StatefulSet,
 )
+from steersman_common.pods import stopping
 from steersman_common.text.shell import shell_command
 from steersman_common.wellknown import DEPLOYMENT_REVISION
 
@@ -52,6 +53,9 @@ NO_NETWORK: Final = "has pods without a working network"
 
 def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     """Explain a workload's number of ready pods, and the state of its rollout."""
+    if stopping.is_workload_stopped(workload.metadata.annotations):
+        yield pods.stopped()
+        return
     desired = workload.spec.replicas
     ready = workload.status.ready_replicas
     state = f"has {ready} of {several(desired, 'pod')} ready"
@@ -216,6 +220,9 @@ def _exited(codes: Mapping[str, int], state: str) -> Explanation:
 
 def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]:
     """Explain how many nodes run a ready pod of a DaemonSet."""
+    if stopping.is_workload_stopped(workload.metadata.annotations):
+        yield pods.stopped()
+        return
     status = workload.status
     desired = status.desired_number_scheduled
     ready = status.number_ready
