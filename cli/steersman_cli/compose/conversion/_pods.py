@@ -79,6 +79,7 @@ def options(
         tun=_privileges.needs_tun(service, notes),
         ulimits=_privileges.ulimits(service, notes),
         pids_limit=_privileges.pids_limit(service),
+        keep=True,
     )
 
 

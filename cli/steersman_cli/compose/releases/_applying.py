@@ -214,7 +214,8 @@ class Application:
                 self._replaceable(name, plan, old),
                 old,
                 scope.annotations,
-                force=follows or name in scope.forced or name in self._steps.changed,
+                force=name in scope.forced or name in self._steps.changed,
+                restart=follows,
                 keep=name in scope.kept,
                 stopped=name in scope.stopped,
             )
@@ -249,14 +250,13 @@ class Application:
         return plan.with_spec(strategy={"type": "Recreate"})
 
     async def _revive(self, name: str) -> bool:
-        """Replace the containers that have exited because a dependency was replaced after them."""
-        service = self.existing[name]
-        restarting = [container for container in service.current if container.state == "restarting"]
-        await asyncio.gather(*(self._remover.delete("pods", each.pod.name, wait=True) for each in restarting))
-        has_exits = await self._remover.rerun_exited(service)
+        """Start the containers that have exited because a dependency was replaced after them."""
+        has_exits = False
+        if name not in self._scope.stopped:
+            has_exits = await self._remover.rerun_exited(self.existing[name], also_restarting=True)
         if name in self._scope.on_trial:
             self._begin_trial(name)
-        return has_exits or bool(restarting)
+        return has_exits
 
     def _begin_trial(self, name: str) -> None:
         self.trials[name] = Trial.of(name, self._contents.services[name].monitor_s, self.existing.get(name))
@@ -266,7 +266,7 @@ class Application:
         """Stop the leaving services that have data or ports of the node which this service takes over."""
         for other in self._scope.leaving:
             service = self.existing.get(other)
-            if service is None or service.is_stopped or service.kind == "jobs":
+            if service is None or service.is_halted or service.kind == "jobs":
                 continue
             if _workloads.competes(service.workload, self._contents.services[name].workload):
                 self._say(f"service/{other}: stopping, because {name} takes its place")
