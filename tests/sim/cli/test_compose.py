@@ -60,7 +60,8 @@ async def test_an_anonymous_volume_that_another_service_mounts_is_not_renewed(wo
 async def test_down_in_the_dashboard_keeps_the_volumes_and_says_only_that(world):
     await start(client := world.client())
     before = await claims(client)
-    (message,) = await Compose(namespace="p", project="p", verb="down").perform(client)
+    *anonymous, message = await Compose(namespace="p", project="p", verb="down").perform(client)
+    assert ["the next `up` starts without it" in each for each in anonymous] == [True, True]
     assert message.startswith("volumes were kept")
     assert not await client.list("deployments", "p")
     assert await claims(client) == before

@@ -157,11 +157,9 @@ class Compose(_Action, frozen=True, tag="compose"):
             ) from None
         if self.verb in ("start", "restart"):
             for name, service in (await remover.services()).items():
-                if service.is_stopped:
+                if service.is_halted or service.kind != "jobs" or service.idle():
                     await remover.resume(service)
-                elif service.kind == "deployments":
-                    await remover.rerun_exited(service)
-                elif service.kind == "jobs" and all(container.pod.finished for container in service.containers):
+                elif all(container.pod.finished for container in service.containers):
                     messages.append(
                         f"service {name} has exited: run it again with `{service.command('start {}', name)}`"
                     )

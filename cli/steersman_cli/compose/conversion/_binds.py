@@ -20,7 +20,6 @@ ANONYMOUS: Final = "compose.steersman.io/anonymous-volume"  # annotation of a cl
 ANONYMOUS_OF: Final = "compose.steersman.io/anonymous-volume-of"
 # Annotation of the claim of an image's VOLUME. After `down`, no container mounts it again.
 OF_IMAGE: Final = "compose.steersman.io/image-volume"
-DISPOSABLE: Final = "compose.steersman.io/disposable"  # annotation of an anonymous volume's claim that `down` deletes
 # Annotation of a Deployment whose bind mounts and anonymous volumes keep their data in claims. A Deployment without it
 # comes from an earlier version, which kept that data in the container.
 DATA_IN_CLAIMS: Final = "compose.steersman.io/data-in-claims"

@@ -1,4 +1,4 @@
-"""Stops and removes a project's services, and deletes what they no longer need.
+"""Removes a project's services, and deletes what they no longer need.
 
 `down --volumes` keeps claims that the project did not create. With the name of a service, it deletes only the volumes
 that no other service mounts, and the other services keep running.
@@ -7,21 +7,18 @@ that no other service mounts, and the other services keep running.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Iterator
-from functools import partial
-from typing import Any, Final
+from collections.abc import Callable, Collection, Iterable
+from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_cli import sleeping
 from steersman_cli.compose.conversion import _binds, _hosts, _ingresses
 from steersman_cli.compose.conversion._claims import (
     MANAGED_BY,
     PROJECT,
-    SERVICE,
     VOLUME,
     Claims,
     is_implicit,
@@ -32,12 +29,11 @@ from steersman_cli.compose.conversion._colocation import placement_claims
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _claimdeletion, _images, _ownership, _states
 from steersman_cli.compose.releases._inspection import INSPECTS
-from steersman_cli.compose.releases._states import POLL_S, STOPPED, Service
-from steersman_common import scaledtozero
+from steersman_cli.compose.releases._states import Service
+from steersman_cli.compose.releases._stopping import Stopper, waves
 from steersman_common.notfound import ignoring, or_none
-from steersman_common.pods import composereleases, exits
+from steersman_common.pods import composereleases
 from steersman_common.text.shell import shell_command
-from steersman_storage.updates import update_object
 
 MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
 IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))
@@ -46,10 +42,9 @@ INGRESSES: Final = "ingresses"
 FILES: Final = ("configmaps", "secrets")
 PARTS: Final = (INGRESSES, "services", "networkpolicies")  # what a service has besides its workload
 REVISIONS: Final = ("replicasets", "controllerrevisions")
-REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: the replicas to restore
 
 
-class Remover:
+class Remover(Stopper):
     """Stops and removes the services of one Compose project in one namespace.
 
     `say` gets warnings and notes. Unless `quiet` is set, it also gets a line for each removed service and claim.
@@ -66,10 +61,7 @@ class Remover:
         quiet: bool = False,
         cluster: ClusterConfig | None = None,
     ) -> None:
-        self._client = client
-        self._project = project
-        self._namespace = namespace
-        self._say = say
+        super().__init__(client, project, namespace, say)
         self._cluster = cluster
         self._progress: Callable[[str], None] = (lambda _: None) if quiet else say
 
@@ -82,85 +74,11 @@ class Remover:
             return list(filter(_ownership.is_own, await self.labelled(kind)))
         return []
 
-    async def services(self) -> dict[str, Service]:
-        return await _states.services(self._client, self._namespace, self._project)
-
     async def claims(self, services: dict[str, Service] | None = None) -> Claims:
         """Return the namespace's claims. Pass the project's `services` if you have them."""
         services = await self.services() if services is None else services
         mounted = claims_of(service.workload for service in services.values())
         return Claims(self._project, (await self._client.list(VOLUMES, self._namespace)).items, mounted)
-
-    async def delete(self, kind: str, name: str, *, wait: bool = False, grace: int | None = None) -> None:
-        """Delete an object if it exists. With `wait`, return when it and its pods are gone."""
-        with ignoring("NotFound"):
-            propagation: Any = "Foreground" if wait else "Background"
-            result = await self._client.delete(kind, name, self._namespace, propagation=propagation, grace=grace)
-            for warning in result.warnings:
-                self._say(f"Warning: {warning}")
-        if wait:
-            await self._await_deletion(kind, name)
-
-    async def _await_deletion(self, kind: str, name: str) -> None:
-        while (await self._client.list(kind, self._namespace, fields=f"metadata.name={name}")).items:
-            if not await self._client.pause(POLL_S):
-                return  # in a simulation, nothing changes any more
-
-    async def halt(self, service: Service, grace: int | None = None, *, restarting: bool = False) -> None:
-        """Stop a service's containers, and wait until they are gone. `grace` replaces `stop_grace_period`.
-
-        If the service is `restarting`, requests keep waiting for it.
-        """
-        if service.kind == "jobs" and all(container.pod.finished for container in service.containers):
-            return
-        patches: dict[str, Document] = {
-            "jobs": {"spec": {"suspend": True}},
-            "daemonsets": {"spec": {"template": {"spec": {"nodeSelector": {STOPPED: "true"}}}}},
-        }
-        if service.kind == "deployments":
-            change = partial(_scale_to_zero, restarting=restarting)
-            await update_object(self._client, service.kind, service.name, self._namespace, change)
-        elif not service.is_stopped:
-            await self._client.patch(service.kind, service.name, patches[service.kind], self._namespace)
-        labels = f"{PROJECT}={self._project},{SERVICE}={_states.service_of(service.workload)}"
-        while pods := [
-            pod for pod in (await self._client.list(Pod, self._namespace, labels=labels)).items if not pod.finished
-        ]:
-            if grace is not None:
-                for pod in pods:
-                    # A grace period of 0 would remove the pod before its container has stopped.
-                    if pod.deleting and (pod.metadata.deletion_grace_period_seconds or 0) > max(1, grace or 0):
-                        await self.delete("pods", pod.name, grace=max(1, grace or 0))
-            if not await self._client.pause(POLL_S):
-                return  # in a simulation, nothing changes any more
-
-    async def resume(self, service: Service, replicas: int | None = 1) -> None:
-        """Undo `halt`. `replicas` is for a Deployment that was scaled to zero in another way."""
-        await self.forget_exits(service)
-        before = service.workload["metadata"].get("annotations", {}).get(REPLICAS)
-        specs: dict[str, Document] = {
-            "deployments": {"replicas": int(before) if before else replicas},
-            "jobs": {"suspend": False},
-            "daemonsets": {"template": {"spec": {"nodeSelector": None}}},
-        }
-        await self._client.patch(service.kind, service.name, {"spec": specs[service.kind]}, self._namespace)
-
-    async def rerun_exited(self, service: Service) -> bool:
-        """Replace the containers that have exited or cannot start. Return whether there were any."""
-        stuck = [container for container in service.current if container.state == "exited" or container.start_error]
-        await asyncio.gather(*(self.delete("pods", container.pod.name, wait=True) for container in stuck))
-        if stuck or service.exited:
-            await self.forget_exits(service)
-        return bool(stuck or service.exited)
-
-    async def forget_exits(self, service: Service) -> None:
-        """Let a Deployment replace the pods whose containers had exited. Delete those pods first."""
-        for replica_set in await _states.sets_with_exits(self._client, self._namespace, self._project):
-            if _states.service_of(replica_set) == _states.service_of(service.workload):
-                with ignoring("NotFound"):
-                    await self._client.patch(
-                        "replicasets", replica_set["metadata"]["name"], exits.patch({}), self._namespace
-                    )
 
     async def delete_revisions(self, services: Iterable[Service], is_obsolete: Callable[[Document], bool]) -> None:
         """Delete some of the earlier pod templates of services. One that should still have pods stays."""
@@ -173,33 +91,17 @@ class Remover:
                     if is_owned and not revision.get("spec", {}).get("replicas") and is_obsolete(revision):
                         await self.delete(kind, metadata["name"])
 
-    async def stop(
-        self, names: Collection[str], project: Project | None, grace: int | None = None, *, restarting: bool = False
-    ) -> dict[str, Service]:
-        """Stop services, each before its dependencies. Return the services that exist."""
-        existing = await self._existing(names)
-        if not restarting:
-            for service in existing.values():
-                if service.kind == "deployments":
-                    await sleeping.prevent_wake(self._client, "Deployment", service.name, self._namespace, self._say)
-        for wave in _waves(existing, project):
-            await asyncio.gather(*(self.halt(existing[name], grace, restarting=restarting) for name in wave))
-        return existing
-
-    async def _existing(self, names: Collection[str]) -> dict[str, Service]:
-        return {name: service for name, service in (await self.services()).items() if name in names}
-
     async def remove(self, names: Collection[str], project: Project | None, grace: int | None = None) -> list[Service]:
         """Stop Compose services, and delete their workloads and their other objects."""
-        removed = await self._existing(names)
-        for wave in _waves(removed, project):
+        removed = await self.named(names)
+        for wave in waves(removed, project):
             await asyncio.gather(*(self.halt(removed[name], grace) for name in wave))
         await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in removed.values()))
         for ingress in await self.objects(INGRESSES):
-            await self._withdraw(_ownership.applied(ingress), removed)
+            await self._withdraw(_ownership.applied(ingress), names)
         for kind in PARTS:
             for document in await self.objects(kind):
-                if _ownership.service_of(document) in removed:
+                if _ownership.service_of(document) in names:  # also of a service whose containers `rm` has removed
                     await self.delete(kind, document["metadata"]["name"])
         for service in removed.values():
             self._progress(f"{service.workload['kind'].lower()}/{service.name} removed")
@@ -215,6 +117,20 @@ class Remover:
         elif routes:
             await self.delete(INGRESSES, ingress["metadata"]["name"])
             self._say(f"https://{_hosts.host_of(ingress)} is no longer public")
+
+    async def remove_containers(self, services: Collection[Service], project: Project, *, volumes: bool) -> None:
+        """Delete the workloads of stopped services, and with `volumes` their anonymous volumes.
+
+        The services keep their addresses, ports and hosts for their next containers.
+        """
+        known = await self.claims()
+        await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in services))
+        in_use = _used_claims(service.workload for service in (await self.services()).values())
+        released = (_used_claims(service.workload for service in services) - in_use) & known.existing.keys()
+        anonymous = [
+            name for name in released if _binds.ANONYMOUS in known.existing[name]["metadata"].get("annotations", {})
+        ]
+        await self._delete_claims(known, anonymous, project, volumes=volumes)
 
     async def down(
         self, names: Collection[str], project: Project | None, *, volumes: bool, whole: bool, grace: int | None
@@ -266,8 +182,8 @@ class Remover:
             claim = known.existing[name]
             annotations, is_own = claim["metadata"].get("annotations", {}), project_of(claim) == self._project
             # Docker never deletes the directory of a bind mount, and never reuses a removed container's anonymous volume.
-            deletable = (volumes and _binds.BIND_SOURCE not in annotations) or _binds.DISPOSABLE in annotations
-            if not deletable and is_own and _binds.OF_IMAGE in annotations:
+            deletable = volumes and _binds.BIND_SOURCE not in annotations
+            if not deletable and is_own and _binds.ANONYMOUS_OF in annotations:
                 await self._retire(claim)
             if not deletable or not (is_own or name in in_file):
                 continue
@@ -297,7 +213,7 @@ class Remover:
             self._progress(f"persistentvolumeclaim/{name} removed")
 
     async def _retire(self, claim: Document) -> None:
-        """Keep the claim of an image's VOLUME, but give the next container a new one, as Docker does."""
+        """Keep the claim of an anonymous volume, but give the next container a new one, as Docker does."""
         metadata = claim["metadata"]
         name, path = metadata["name"], metadata["annotations"][_binds.ANONYMOUS]
         annotations = {VOLUME: metadata["uid"], _binds.OF_IMAGE: None, _binds.ANONYMOUS_OF: None}
@@ -326,16 +242,9 @@ class Remover:
         labels = namespace["metadata"].get("labels", {})
         if labels.get(MANAGED_BY) != MANAGER_NAME:
             return
-        claims = [claim["metadata"] for claim in (await self._client.list(VOLUMES, self._namespace)).items]
-        claims = [claim for claim in claims if "deletionTimestamp" not in claim]
-        binds = [claim["name"] for claim in claims if _binds.BIND_SOURCE in claim.get("annotations", {})]
-        if volume_claims := [claim["name"] for claim in claims if claim["name"] not in binds]:
-            self._say(f"volumes were kept: {', '.join(volume_claims)}; `down --volumes` deletes the project's own")
-        if binds:
-            self._say(
-                f"the data of bind mounts was kept; "
-                f"`{shell_command('steer delete pvc {}', binds, namespace=self._namespace)}` deletes it"
-            )
+        listed = await self._client.list(VOLUMES, self._namespace)
+        claims = [claim for claim in listed if "deletionTimestamp" not in claim["metadata"]]
+        self._report_kept(claims)
         if claims or self._cluster is None or (await self._client.list(Pod, self._namespace, limit=1)).items:
             return
         try:
@@ -353,6 +262,25 @@ class Remover:
             )
         else:
             await self._client.delete("namespaces", self._namespace)
+
+    def _report_kept(self, claims: Iterable[Document]) -> None:
+        volumes, copies, directories = [], [], []
+        for claim in claims:
+            name = claim["metadata"]["name"]
+            if _binds.place_of(claim):
+                directories.append(name)
+            elif _binds.BIND_SOURCE in claim["metadata"].get("annotations", {}):
+                copies.append(name)
+            else:
+                volumes.append(name)
+        if volumes:
+            self._say(f"volumes were kept: {', '.join(volumes)}; `down --volumes` deletes the project's own")
+        if copies:
+            delete = shell_command("steer delete pvc {}", copies, namespace=self._namespace)
+            self._say(f"the data of bind mounts was kept; `{delete}` deletes it")
+        if directories:
+            delete = shell_command("steer delete pvc {}", directories, namespace=self._namespace)
+            self._say(f"the directories of bind mounts stay as they are, and in backups until `{delete}`")
 
     async def _other_objects(self) -> list[str]:
         """Return the names of the objects that are left in the namespace, except those of controllers."""
@@ -402,25 +330,3 @@ def _named_claims(known: Claims, project: Project | None, services: Iterable[str
             if mount["type"] == "volume" and mount.get("source") in declared:
                 claims.add(known.of_volume(mount["source"], declared[mount["source"]]))
     return claims
-
-
-def _waves(names: Iterable[str], project: Project | None) -> Iterator[list[str]]:
-    """Groups of services that can stop together, because none of the remaining services depends on them."""
-    remaining = set(names)
-    while remaining:
-        needed = {other for name in remaining for other in project.dependencies(name)} if project else set()
-        yield sorted(remaining - needed)
-        remaining &= needed
-
-
-def _scale_to_zero(deployment: Document, *, restarting: bool) -> None:
-    """Stop a Deployment, and record its replicas for `resume`."""
-    metadata = deployment["metadata"]
-    if not restarting:
-        metadata.get("annotations", {}).pop(scaledtozero.RESTARTING, None)
-    if replicas := deployment["spec"].get("replicas"):
-        annotations = metadata.setdefault("annotations", {})
-        annotations[REPLICAS] = str(replicas)
-        if restarting:
-            annotations[scaledtozero.RESTARTING] = str(metadata.get("generation", 0) + 1)
-        deployment["spec"]["replicas"] = 0

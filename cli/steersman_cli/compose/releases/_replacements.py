@@ -31,7 +31,7 @@ def replaced(
     stopped: set[str] = set()
     for name in order:
         old = existing.get(name)
-        if old is None or old.is_stopped:
+        if old is None or old.is_halted:
             fresh.add(name)
             continue
         has_exits = bool(old.exited) or any(each.state == "exited" or each.start_error for each in old.current)
@@ -44,6 +44,6 @@ def replaced(
             is_replaced = name in forced or follows_dependency or not is_unchanged(old, conversion, name)
         if is_replaced or follows_owner or (old.kind == "jobs" and has_exits):
             stopped.add(name)
-        if name in stopped or (has_exits and not no_recreate):
+        if name in stopped or (old.starts_with_new_pods and (old.is_stopped or not no_recreate)):
             fresh.add(name)
     return stopped

@@ -12,12 +12,13 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import ContainerStatus
+from steersman_cli.compose.conversion import cronjobs
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name, project_of
 from steersman_cli.compose.conversion._gpus import GPU
 from steersman_cli.compose.releases._advice import compose_command
 from steersman_common import scaledtozero
 from steersman_common.notfound import ignoring
-from steersman_common.pods import compose, exits, failover
+from steersman_common.pods import compose, exits, failover, stopping
 from steersman_common.pods.compose import CONFIG_HASH
 from steersman_common.pods.containeroptions import HEALTHY, valid_options_of
 from steersman_common.text.shell import shell_command
@@ -74,6 +75,8 @@ class Container:
         ready = self.pod.condition("Ready")
         if NODE_NOT_READY in (self.pod.status.reason, ready and ready.reason):
             return "unknown"  # the rest of the status is the node's last report
+        if stopping.is_stopped(self.pod) and status.state.running is None:
+            return "exited"
         if ended is not None:
             by_pod = {"Always": True, "OnFailure": ended.exit_code != 0}.get(self.pod.spec.restart_policy, False)
             by_options = valid_options_of(self.pod).restarts(ended.exit_code, ended.reason, status.restart_count)
@@ -81,6 +84,17 @@ class Container:
         if status.state.running is not None and status.started is not False:  # False while post_start runs
             return "running"
         return "restarting" if status.last_state.terminated else "created"
+
+    @property
+    def has_stop_request(self) -> bool:
+        """Whether the container was told to stop in place. It may still run."""
+        return stopping.request_of(self.pod).stop and not self.pod.finished and not self.pod.deleting
+
+    @property
+    def starts_in_place(self) -> bool:
+        """Whether the container can be started again, with its files, instead of being replaced."""
+        has_run = bool(self.status.container_id)
+        return has_run and not self.pod.finished and bool(stopping.takes_requests(self.pod))
 
     @property
     def exit_code(self) -> int | None:
@@ -197,12 +211,36 @@ class Service:
 
     @property
     def is_stopped(self) -> bool:
+        return self.is_stopped_in_place or self.is_halted
+
+    @property
+    def is_stopped_in_place(self) -> bool:
+        """Whether a user has stopped the service, and left its pods."""
+        return stopping.is_workload_stopped(self.workload["metadata"].get("annotations", {}))
+
+    @property
+    def is_halted(self) -> bool:
+        """Whether the workload wants no pods."""
         spec = self.workload["spec"]
-        return (
+        return bool(
             spec.get("replicas") == 0
             or spec.get("suspend")
             or STOPPED in spec["template"]["spec"].get("nodeSelector", {})
         )
+
+    def idle(self, *, also_restarting: bool = False) -> list[Container]:
+        """The containers that will not run until somebody starts them."""
+        states = ("exited", "restarting") if also_restarting else ("exited",)
+        stuck = {each.pod.uid for each in self.current if each.state in states or each.start_error}
+        idle = [each for each in self.containers if each.pod.uid in stuck or each.has_stop_request]
+        return [each for each in idle if not each.pod.finished]
+
+    @property
+    def starts_with_new_pods(self) -> bool:
+        """Whether starting the service with its present configuration creates a container."""
+        present = {container.pod.name for container in self.containers if not container.is_leaving}
+        has_lost_pods = bool(self.exited.keys() - present) or (self.is_stopped_in_place and not self.is_complete)
+        return self.is_halted or has_lost_pods or not all(container.starts_in_place for container in self.idle())
 
     @property
     def has_succeeded(self) -> bool:
@@ -251,7 +289,7 @@ async def containers(client: Reads, namespace: str, project: str) -> list[Contai
 
 async def asleep(client: Reads, namespace: str, candidates: Iterable[Service]) -> set[str]:
     """Return the names of the services that an autoscaler has scaled to zero, and that a request would wake."""
-    at_zero = {service.name: service for service in candidates if service.kind == "deployments" and service.is_stopped}
+    at_zero = {service.name: service for service in candidates if service.kind == "deployments" and service.is_halted}
     names = set()
     with ignoring("Forbidden"):
         autoscalers = await client.list(HorizontalPodAutoscaler, namespace) if at_zero else ()
@@ -266,7 +304,13 @@ async def services(
     client: Reads, namespace: str, project: str, existing: Sequence[Container] | None = None
 ) -> dict[str, Service]:
     """The services of a project that exist in the cluster, by name. Pass its `existing` containers if you have them."""
-    lists = await asyncio.gather(*(client.list(kind, namespace, labels=f"{PROJECT}={project}") for kind in WORKLOADS))
+
+    async def of_kind(kind: str) -> list[Document]:
+        with ignoring(*(["Forbidden"] if kind == "cronjobs" else [])):  # only a project with jobs needs that permission
+            return list(map(cronjobs.flat, await client.list(kind, namespace, labels=f"{PROJECT}={project}")))
+        return []
+
+    lists = await asyncio.gather(*map(of_kind, (*WORKLOADS, "cronjobs")))
     if existing is None:
         existing = await containers(client, namespace, project)
     sets = await sets_with_exits(client, namespace, project)
@@ -277,7 +321,7 @@ async def services(
             _exited(workload, sets),
         )
         for listed in lists
-        for workload in listed.items
+        for workload in listed
         if _is_own(workload) and (name := service_of(workload))
     }
 

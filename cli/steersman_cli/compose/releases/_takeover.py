@@ -24,8 +24,8 @@ from steersman_cli.compose.releases._contents import RECORDED, Contents, Plan
 from steersman_cli.compose.releases._objects import FILE_KINDS, PART_KINDS
 from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._records import History
-from steersman_cli.compose.releases._removal import REPLICAS
 from steersman_cli.compose.releases._states import STOPPED, Service
+from steersman_cli.compose.releases._stopping import REPLICAS
 from steersman_cli.compose.releases._waiting import COMPLETED, STARTED
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.notfound import ignoring

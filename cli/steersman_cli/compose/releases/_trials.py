@@ -36,7 +36,9 @@ class Trial:
 
     @classmethod
     def of(cls, name: str, monitor_s: float, old: Service | None) -> Trial:
-        containers = old.containers if old else ()
+        containers = (
+            [each for each in old.containers if each.state != "exited"] if old else []
+        )  # a start resets the count
         return cls(name, monitor_s, {container.pod.uid: container.status.restart_count for container in containers})
 
     def observe(self, existing: Mapping[str, Service]) -> None:

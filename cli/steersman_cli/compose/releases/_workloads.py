@@ -10,9 +10,9 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339_micro
 from steersman.document import Document
 from steersman_cli import sleeping
-from steersman_cli.compose.conversion import _binds
+from steersman_cli.compose.conversion import _binds, scheduling
 from steersman_cli.compose.conversion._services import written_volumes
-from steersman_cli.compose.releases import _removal, _states
+from steersman_cli.compose.releases import _removal, _requests, _states
 from steersman_cli.compose.releases._contents import RECORDED, Plan
 from steersman_cli.compose.releases._objects import Objects
 from steersman_cli.compose.releases._removal import Remover
@@ -52,15 +52,31 @@ class Workloads:
 
     async def resume(self, plan: Plan, old: Service) -> Outcome:
         """Start a service with the configuration that it has."""
-        await self._remover.rerun_exited(old)
-        if old.is_stopped:
-            await self._remover.resume(old, plan.workload["spec"].get("replicas"))
-        return Outcome("started", is_renewed=bool(old.is_stopped))
+        await self._remover.resume(old, plan.workload["spec"].get("replicas"))
+        return Outcome("started", is_renewed=old.is_stopped and old.starts_with_new_pods)
 
     async def replace(
-        self, plan: Plan, old: Service | None, annotations: Mapping[str, str], *, force: bool, keep: bool, stopped: bool
+        self,
+        plan: Plan,
+        old: Service | None,
+        annotations: Mapping[str, str],
+        *,
+        force: bool,
+        keep: bool,
+        stopped: bool,
+        restart: bool = False,
     ) -> Outcome:
-        """Give a service a release's workload. With `keep`, a running Job stays even if it differs."""
+        """Give a service a release's workload. With `keep`, a running Job stays even if it differs.
+
+        With `restart`, unchanged containers are restarted. Those of a `start-first` service are replaced instead.
+        """
+        if old is not None and restart and not force and not stopped:
+            force = old.kind == "jobs" or scheduling.has_overlap(plan.workload) or not _requests.are_taken_by(old)
+            if not force and plan.is_run_by(old):
+                await self._remover.stop_service(old, restarting=True)
+                old = (await self._remover.services()).get(_states.service_of(old.workload))
+        if old is not None and old.kind == "jobs" and not force and _is_job_resumed(plan, old, keep=keep):
+            return await self.resume(plan, old)
         if old is not None and not keep and not plan.is_run_by(old):
             self._report_dropped_volumes(old, plan.workload)
         if old is not None and old.kind == "jobs" and _is_job_kept(plan, old, force=force, keep=keep):
@@ -81,7 +97,10 @@ class Workloads:
         is_unchanged = _states.config_hash(old.workload) == config_hash
         # After a failed `start-first` update, the release's containers still run beside those of the workload.
         survivors = [each.pod for each in old.containers if not each.is_leaving and not each.pod.finished]
-        survivors = [pod for pod in survivors if pod.metadata.annotations.get(CONFIG_HASH) == config_hash]
+        has_stops = old.is_stopped_in_place or any(each.has_stop_request for each in old.containers)
+        survivors = [
+            pod for pod in survivors if pod.metadata.annotations.get(CONFIG_HASH) == config_hash and not has_stops
+        ]
         before = old.workload["spec"]["template"]
         marks = (
             before["metadata"]["annotations"]
@@ -91,7 +110,9 @@ class Workloads:
         restarted_at = marks.get(RESTARTED_AT)
         has_exits = False
         live = old.workload
-        if stopped or (force and not _has_overlap(manifest)):
+        if stopped and is_unchanged and old.is_stopped_in_place:
+            return Outcome("stays stopped", has_written=False)
+        if stopped or (force and not scheduling.has_overlap(manifest)) or (has_stops and (force or not is_unchanged)):
             await self._remover.halt(old, restarting=not stopped)
             live = await self._client.get(old.kind, old.name, self._namespace)
         elif is_unchanged and (force or RECORDED not in old.workload["metadata"].get("annotations", {})):
@@ -112,8 +133,9 @@ class Workloads:
         if has_new_template and not is_unchanged and survivors and not force:
             return Outcome("keeps the containers that it still has")
         if has_new_template or force or has_exits or old.is_stopped:
+            is_renewed = has_new_template or force or old.starts_with_new_pods
             outdated = {each.pod.uid for each in old.containers} if is_unchanged and has_new_template else set()
-            return Outcome("started", is_renewed=True, outdated=outdated)
+            return Outcome("started", is_renewed=is_renewed, outdated=outdated)
         if stored["spec"].get("replicas") != replicas:
             return Outcome(f"scaled to {stored['spec']['replicas']}")
         if stored["spec"] != old.workload["spec"]:
@@ -154,18 +176,23 @@ def competes(first: Document, second: Document) -> bool:
     return bool(shared_volumes) or all(template["spec"].get("hostNetwork") for template in templates)
 
 
+def _is_job_resumed(plan: Plan, old: Service, *, keep: bool) -> bool:
+    """Whether a Job that was stopped in place runs again, with its files."""
+    is_whole = bool(old.current) and all(each.has_stop_request and each.starts_in_place for each in old.current)
+    return is_whole and (keep or _is_same_job(plan, old))
+
+
+def _is_same_job(plan: Plan, old: Service) -> bool:
+    return plan.is_run_by(old) and old.workload["spec"]["parallelism"] == plan.workload["spec"]["parallelism"]
+
+
 def _is_job_kept(plan: Plan, old: Service, *, force: bool, keep: bool) -> bool:
     """A finished Job runs again, as an exited container does with Docker."""
     if not old.current or any(container.state != "running" for container in old.current):
         return False
     if force and not plan.is_migration:
         return False
-    return keep or (plan.is_run_by(old) and old.workload["spec"]["parallelism"] == plan.workload["spec"]["parallelism"])
-
-
-def _has_overlap(workload: Document) -> bool:
-    strategy = workload["spec"].get("strategy") or workload["spec"].get("updateStrategy") or {}
-    return bool(strategy.get("rollingUpdate", {}).get("maxSurge"))
+    return keep or _is_same_job(plan, old)
 
 
 def _stopped(workload: Document) -> Document:

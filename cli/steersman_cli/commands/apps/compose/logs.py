@@ -56,12 +56,12 @@ class LogFollower:
         self._services = services
         self._style = style
         self._width = 0  # of the longest service's name
-        self._readers: dict[tuple[str, int], asyncio.Task[None]] = {}  # by pod and restart count
+        self._readers: dict[tuple[str, str], asyncio.Task[None]] = {}  # by pod and container ID
         self._ended: list[asyncio.Task[None]] = []  # the readers whose container had exited at the last check
 
     async def print_once(self) -> None:
         for label, container in await self._started():
-            await self._read(label, container, follow=False, tail=self._style.tail)
+            await self._read(label, container, follow=False, tail=self._style.tail, all_runs=True)
 
     async def skip_history(self) -> None:
         """Follow the existing containers from now on."""
@@ -94,9 +94,11 @@ class LogFollower:
     async def _start_readers(self, tail: int) -> None:
         self._ended = []
         for label, container in await self._started():
-            key = container.pod.uid, container.status.restart_count
+            key = container.pod.uid, container.status.container_id or ""
             if key not in self._readers:
-                self._readers[key] = asyncio.create_task(self._read(label, container, follow=True, tail=tail))
+                is_first = all(uid != container.pod.uid for uid, _ in self._readers)
+                reading = self._read(label, container, follow=True, tail=tail, all_runs=is_first)
+                self._readers[key] = asyncio.create_task(reading)
             if container.state == "exited":
                 self._ended.append(self._readers[key])
         for reader in self._readers.values():
@@ -116,10 +118,10 @@ class LogFollower:
             (f"{service}-{number}", container)
             for service in services
             for number, container in enumerate((replica for replica in containers if replica.service == service), 1)
-            if container.status.state.running or container.exit_code is not None
+            if container.status.container_id or container.exit_code is not None
         ]
 
-    async def _read(self, label: str, container: Container, *, follow: bool, tail: int) -> None:
+    async def _read(self, label: str, container: Container, *, follow: bool, tail: int, all_runs: bool) -> None:
         style, pod = self._style, container.pod
         request = pb.LogsRequest(
             namespace=pod.namespace,
@@ -131,6 +133,7 @@ class LogFollower:
             since_seconds=style.since_seconds,
             tail_lines=tail if tail >= 0 else None,
             complete=True,
+            all_runs=all_runs,
         )
         width = self._width + len("-1")
         prefix = f"{label:{width}}  | " if style.prefix else ""

@@ -10,8 +10,8 @@ from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.invocation import Invocation, converted
 from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import object_name
-from steersman_cli.compose.conversion.origins import LocalDirectory
 from steersman_cli.compose.conversion._definitions import lost_in_manifests
+from steersman_cli.compose.conversion.origins import LocalDirectory
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
 from steersman_cli.framework.yamltext import yaml_text
 

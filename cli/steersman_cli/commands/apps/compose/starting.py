@@ -261,7 +261,13 @@ async def _attached(
                 for container in await invocation.containers(client)
                 if container.service in named and not container.is_one_off
             ]
-            ended = [container for container in containers if container.state in ("exited", "restarting")]
+            ended = [
+                container
+                for container in containers
+                if container.state in ("exited", "restarting")
+                and not project.is_step(container.service)
+                and not project.is_scheduled(container.service)
+            ]
             cause = next((container for container in ended if on_exit or (on_failure and container.exit_code)), None)
             if cause is not None or all(container.state == "exited" for container in containers):
                 break
@@ -319,9 +325,9 @@ def start(invocation: Invocation, services: tuple[str, ...], wait: bool, wait_ti
 @allow_unsupported_option
 @click.pass_obj
 def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, timeout: int | None) -> None:
-    """Restart services by replacing their pods.
+    """Restart the containers of services.
 
-    Unlike with Docker, the logs and the files outside volumes are lost.
+    They keep their files and logs. Changes to the Compose file are not applied: use `up` for that.
 
     \b
     Examples:
@@ -335,6 +341,7 @@ def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, ti
                 for other, dependency in project.dependencies(name).items()
             ):
                 selected.add(name)
+    selected = {name for name in selected if not project.is_step(name) and not project.is_scheduled(name)}
     with invocation.locked("restart"):
         restarted = _restart(invocation, selected, timeout)
     for name in restarted:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 import click
 
 from steersman.client import AsyncClient
 from steersman_cli.commands.apps.compose.invocation import Invocation
-from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.releases import _unsaved
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.framework.output import print_line, print_warnings
@@ -31,34 +30,19 @@ async def stop_services(
     discard_data: bool = False,
     restarting: bool = False,
 ) -> list[str]:
-    """Stop services, and warn that their logs and container files are deleted. Return the services that exist.
+    """Stop services, and return those that exist.
 
     Raises click.ClickException if a container has the only copy of the files in a VOLUME, unless `discard_data`.
     """
     if not discard_data:
-        existing = await _existing(invocation, client, names)
-        if risks := await _unsaved.at_risk(client, existing):
-            raise click.ClickException(_unsaved.refusal(existing, risks, "Stopping"))
+        await refuse_data_loss(client, await invocation.remover(client).named(names))
     stopped = await invocation.remover(client).stop(names, invocation.project, timeout, restarting=restarting)
-    if deleted := [
-        name
-        for name, service in sorted(stopped.items())
-        if not all(container.pod.finished for container in service.containers)
-    ]:
-        print_warnings(
-            [
-                f"{', '.join(deleted)}: unlike with Docker, stopping deleted the logs and all files outside mounted volumes"
-            ]
-        )
-    for name in deleted:
-        if paths := _binds.temporary_paths(stopped[name].workload):
-            print_warnings([f"{name}: stopping emptied the anonymous volumes of its replicas: {', '.join(paths)}"])
     return sorted(stopped)
 
 
-async def _existing(invocation: Invocation, client: AsyncClient, names: Collection[str]) -> dict[str, Service]:
-    existing = await invocation.remover(client).services()
-    return {name: service for name, service in existing.items() if name in names}
+async def refuse_data_loss(client: AsyncClient, services: Mapping[str, Service]) -> None:
+    if risks := await _unsaved.at_risk(client, services):
+        raise click.ClickException(_unsaved.refusal(services, risks, "Stopping"))
 
 
 @click.command()
@@ -73,7 +57,7 @@ async def _existing(invocation: Invocation, client: AsyncClient, names: Collecti
 def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None, discard_data: bool) -> None:
     """Stop services without removing them.
 
-    Unlike with Docker, the logs and the files outside volumes are lost.
+    The containers keep their files and logs.
 
     \b
     Examples:
@@ -90,7 +74,7 @@ def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None,
 
 @click.command()
 @click.argument("services", nargs=-1)
-@click.option("-v", "--volumes", is_flag=True, help="Also delete the named volumes and their data.")
+@click.option("-v", "--volumes", is_flag=True, help="Also delete the volumes and their data, except bind mounts.")
 @click.option("--remove-orphans", is_flag=True, help="Also remove services that are no longer in the Compose file.")
 @timeout_option
 @click.pass_obj
@@ -119,7 +103,7 @@ def down(
             )
             print_warnings([f"{', '.join(remaining)} not removed: {hint}"])
         if not volumes:
-            risks = await _unsaved.at_risk(client, await _existing(invocation, client, names))
+            risks = await _unsaved.at_risk(client, await remover.named(names))
             for name, paths in risks.items():
                 print_warnings([f"service {name} has no volume for {', '.join(paths)}, so these files are deleted"])
         return await remover.down(names, project, volumes=volumes, whole=not services, grace=timeout)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -16,10 +16,10 @@ from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
-from steersman_cli.compose.conversion import _imagevolumes
 from steersman_cli.compose.conversion.containers import command_in
-from steersman_cli.compose.releases import _transfer
-from steersman_cli.compose.releases._waiting import StartError
+from steersman_cli.compose.releases import _requests, _transfer
+from steersman_cli.compose.releases._states import POLL_S
+from steersman_cli.compose.releases._waiting import STARTED, StartError, Waiter
 from steersman_cli.compose.releases._watching import Rule
 from steersman_cli.compose.releases.lock import Lock
 from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
@@ -46,17 +46,8 @@ class Watcher:
         for rule in self._rules:
             path = ("services", rule.service, "develop", "watch")
             location = f"{invocation.project.line(*path)}: {'.'.join(path)}"
-            if self._rebuilds(rule) and "build" not in invocation.project.services[rule.service]:
+            if rule.action == "rebuild" and "build" not in invocation.project.services[rule.service]:
                 raise click.ClickException(f"{location}: {rule.action} needs a `build` section")
-            if self._rebuilds(rule) and rule.action != "rebuild":
-                print_warnings(
-                    [f"{location}: {rule.action} rebuilds the image, because a restart loses the files outside volumes"]
-                )
-
-    def _rebuilds(self, rule: Rule) -> bool:
-        mounts = self._invocation.project.services[rule.service].get("volumes") or ()
-        in_volume = _is_below(rule, (mount["target"] for mount in mounts))
-        return rule.action == "rebuild" or (rule.action == "sync+restart" and not in_volume)
 
     async def run(self, client: AsyncClient) -> None:
         """Watch until cancelled. A failed update is reported, and the next change tries again."""
@@ -75,12 +66,14 @@ class Watcher:
                     print_warnings([f"service {rule.service}: {rule.action} failed: {error}"])
 
     async def _update(self, client: AsyncClient, rule: Rule, written: list[Path], deleted: list[Path]) -> None:
-        rebuilds = self._rebuilds(rule)
-        if rule.action.startswith("sync") and not rebuilds:
+        if rule.action.startswith("sync"):
             await self._sync(client, rule, written, deleted)
-        if rebuilds or rule.action.endswith("restart"):
+        if rule.action == "rebuild" or rule.action.endswith("restart"):
             async with self._invocation.holding("watch") as lock, lock.guard(client) as guarded:
-                await self._replace(guarded, lock, rule, written, deleted)
+                if rule.action == "rebuild":
+                    await self._rebuild(guarded, lock, rule.service)
+                else:
+                    await self._restart(guarded, rule.service)
         files = sorted(map(str, (*written, *deleted)))
         if self._output == "json":
             print_line(json.dumps({"service": rule.service, "action": rule.action, "files": files}))
@@ -89,27 +82,30 @@ class Watcher:
                 f"service/{rule.service}: {rule.action} after changes to {files[0] if len(files) == 1 else f'{len(files)} files'}"
             )
 
-    async def _replace(
-        self, client: AsyncClient, lock: Lock, rule: Rule, written: list[Path], deleted: list[Path]
-    ) -> None:
-        """Give a rule's service new containers."""
-        invocation, rebuilds = self._invocation, self._rebuilds(rule)
-        if rebuilds:
-            await asyncio.to_thread(build_services, invocation, [rule.service], rebuild=True)
+    async def _rebuild(self, client: AsyncClient, lock: Lock, name: str) -> None:
+        invocation = self._invocation
+        await asyncio.to_thread(build_services, invocation, [name], rebuild=True)
         conversion = await asyncio.to_thread(
-            imagevolumes.converted, invocation, invocation.project, [rule.service], forced=[rule.service]
+            imagevolumes.converted, invocation, invocation.project, [name], forced=[name]
         )
-        volumes = map(_imagevolumes.normal, conversion.image_volumes.get(rule.service, ()))
-        if rebuilds and rule.action == "sync+restart" and _is_below(rule, volumes):
-            await self._sync(client, rule, written, deleted)  # the volume hides the new image's files
         options = UpOptions(wait=False, no_deps=True, force_recreate=True)
-        await invocation.runner(client, lock).up(
-            conversion, invocation.project, [rule.service], START_TIMEOUT_S, options
-        )
-        if not rebuilds:
-            for other in self._rules:  # the new container has the files of the old image
-                if other.service == rule.service and other.action in ("sync", "sync+exec"):
-                    await self._sync(client, other, list(other.files), [])
+        await invocation.runner(client, lock).up(conversion, invocation.project, [name], START_TIMEOUT_S, options)
+
+    async def _restart(self, client: AsyncClient, name: str) -> None:
+        remover = self._invocation.remover(client)
+        service = (await remover.services()).get(name)
+        if service is None or not _requests.are_taken_by(service):
+            raise click.ClickException(
+                "it has no container that keeps its files through a restart. "
+                "Run `steer compose up`, and check that the nodes run this version of Steersman"
+            )
+        await remover.stop_service(service, restarting=True)
+        for stopped in (await remover.named([name])).values():
+            await remover.resume(stopped)
+        waiter = Waiter(remover, self._invocation.namespace, say)
+        async with waiter.deadline(START_TIMEOUT_S):
+            while not waiter.meets(await remover.services(), name, STARTED):
+                await asyncio.sleep(POLL_S)
 
     async def _sync(self, client: AsyncClient, rule: Rule, written: list[Path], deleted: list[Path]) -> None:
         for container in await self._invocation.running(client, rule.service):
@@ -124,11 +120,6 @@ class Watcher:
                 click.echo(result.stdout + result.stderr, nl=False, err=True)
                 if result.code:
                     raise click.ClickException(f"the command exited with code {result.code}")
-
-
-def _is_below(rule: Rule, directories: Iterable[str]) -> bool:
-    """Whether a rule's target is in one of these directories."""
-    return any(f"{rule.entry.get('target')}/".startswith(f"{directory}/") for directory in directories)
 
 
 @click.command()
