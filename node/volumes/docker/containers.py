@@ -77,7 +77,12 @@ class Container:
     engine: Engine
 
     def source_of(self, mount: Mount) -> Path:
-        return self.engine.volume(mount.name) / "_data" if mount.name else Path(mount.source)
+        """Return the path that has a mount's files. Blocks, and raises OSError."""
+        if not mount.name:
+            return Path(mount.source)
+        device = self.engine.device_of(mount.name) or ""
+        is_directory = device.startswith("/") and not device.startswith(("//", "/dev/"))  # not a share or a disk
+        return Path(device) if is_directory else self.engine.volume(mount.name) / "_data"
 
 
 def of_engine(engine: Engine) -> list[Container]:

@@ -27,6 +27,7 @@ UNITS: Final = (Path("/usr/lib/systemd/system"), Path("/etc/systemd/system"))
 UNIT_VARIABLES: Final = (Path("/etc/default/docker"), Path("/etc/sysconfig/docker"))
 SNAP_ROOT: Final = Path("/var/snap/docker/common/var-lib-docker")
 SNAP_CONFIGURATION: Final = Path("/var/snap/docker/current/config/daemon.json")
+SUBORDINATE_IDS: Final = Path("/etc/subuid")
 _ROOT_FLAG: Final = re.compile(r"""(?:^|[\s"'=])(?:--data-root|--graph|-g)[=\s]+["']?(/[^\s"']+)""")
 _CONFIGURATION_FLAG: Final = re.compile(r"""--config-file[=\s]+["']?(/[^\s"']+)""")
 _REMAPPED: Final = re.compile(r"\d+\.\d+")  # `userns-remap` keeps its data in such a subdirectory
@@ -48,6 +49,10 @@ class Engine:
     def volume(self, name: str) -> Path:
         """Return the directory that has a volume's options, and its files in `_data`."""
         return self.root / "volumes" / name
+
+    def device_of(self, name: str) -> str | None:
+        """Return what Docker mounts on a volume that has `driver_opts`, such as a directory or an NFS export."""
+        return _settings_in(self.volume(name) / "opts.json").get("MountDevice") or None
 
 
 def find() -> list[Engine]:
@@ -90,12 +95,17 @@ def _root_of(flags: str) -> Path:
 
 
 def _configured_root(file: Path) -> Path | None:
-    text = _text_of(file).removeprefix("\ufeff")
+    settings = _settings_in(file)
+    root = settings.get("data-root") or settings.get("graph")
+    return Path(root) if root else None
+
+
+def _settings_in(file: Path) -> dict[str, str]:
+    """Return the values of a JSON object that are strings."""
     try:
-        settings = json.loads(text.strip() or "{}")
-        root = settings.get("data-root") or settings.get("graph")
-        return Path(root) if root else None
-    except (ValueError, AttributeError, TypeError) as error:
+        settings = json.loads(_text_of(file).removeprefix("\ufeff").strip() or "{}")
+        return {key: value for key, value in settings.items() if isinstance(value, str)}
+    except (ValueError, AttributeError, RecursionError) as error:
         raise OSError(f"Docker's settings in {file} are not valid: {error}") from None
 
 
@@ -122,8 +132,10 @@ def _flags_in_unit() -> str:
 
 
 def _rootless_roots() -> Iterator[Path]:
-    for home in sorted({Path(user.pw_dir) for user in pwd.getpwall() if user.pw_uid}):
-        with suppress(OSError):  # root may not read a home on a file server, and no user's settings may stop the search
+    """Only users with subordinate IDs can run a daemon. Looking into every home could mount hundreds of them."""
+    for user in sorted({line.partition(":")[0] for line in _text_of(SUBORDINATE_IDS).splitlines()}):
+        with suppress(KeyError, OSError, ValueError):  # no user's home or settings may stop the search
+            home = Path((pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)).pw_dir)
             root = _configured_root(home / ".config/docker/daemon.json") or home / ".local/share/docker"
             if strictpath.is_dir(root / "volumes"):
                 yield root

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
@@ -45,15 +44,16 @@ class HostData:
         of_docker = [container for engine in found for container in containers.of_engine(engine)]
         holders = {name: _holders(found, name) for name in question.volumes}
         holders = {name: having for name, having in holders.items() if having}
-        running = writers.sandboxes(self._pod_cgroups) if holders or question.directories else []
-        users = Writers(mounts.table(), running, of_docker)
+        anonymous = tuple(_anonymous_volumes(of_docker, question.project, question.new_services))
+        if not (holders or question.directories):  # a mount of another container may hang
+            return NodeFacts(anonymous=anonymous)
+        users = Writers(mounts.table(), writers.sandboxes(self._pod_cgroups), of_docker)
         volumes = {}
         for name, having in holders.items():
             volumes[name] = _volume_facts(name, having, users, wants_fingerprint=name in question.fingerprinted)
         directories = {}
         for path in question.directories:
             directories[path] = _directory_facts(Path(path), users, creates=question.creates)
-        anonymous = tuple(_anonymous_volumes(of_docker, question.project, question.new_services))
         return NodeFacts(volumes, directories, anonymous)
 
     def volume_directory(self, name: str) -> Path:
@@ -93,14 +93,14 @@ def _holders(found: Sequence[Engine], name: str) -> list[Engine]:
 
 
 def _volume_facts(name: str, having: Sequence[Engine], users: Writers, *, wants_fingerprint: bool) -> VolumeFacts:
-    with_data = [engine for engine in having if _has_data(engine.volume(name))]
+    with_data = [engine for engine in having if _has_data(engine, name)]
     engine = (with_data or having)[0]
     files = engine.volume(name) / "_data"
     obstacle = None
     if len(with_data) > 1:
         places = " and ".join(str(each.volume(name)) for each in with_data)
         obstacle = f"it exists in {places}. Move the outdated one away"
-    elif device := _device_of(engine.volume(name)):
+    elif device := engine.device_of(name):
         obstacle = f"its files are in {device}. Declare it in the file with its `driver_opts`, and without `external`"
     elif engine.shifts_owners:
         obstacle = (
@@ -113,19 +113,11 @@ def _volume_facts(name: str, having: Sequence[Engine], users: Writers, *, wants_
     return VolumeFacts(str(files), bool(with_data), obstacle, users.of(files), stamp)
 
 
-def _has_data(volume: Path) -> bool:
+def _has_data(engine: Engine, name: str) -> bool:
     """Whether a volume has files, or may have them in a place that is not mounted."""
-    files = volume / "_data"
-    return not disks.is_empty(files) or _device_of(volume) is not None or (files.is_symlink() and not files.exists())
-
-
-def _device_of(volume: Path) -> str | None:
-    """Return what Docker mounts on a volume that has `driver_opts`, such as an NFS export."""
-    file = volume / "opts.json"
-    try:
-        return json.loads(file.read_bytes()).get("MountDevice") or None if strictpath.is_file(file) else None
-    except (ValueError, AttributeError) as error:
-        raise OSError(f"{file} is not valid: {error}") from None
+    files = engine.volume(name) / "_data"
+    is_broken_link = files.is_symlink() and not files.exists()
+    return is_broken_link or engine.device_of(name) is not None or not disks.is_empty(files)
 
 
 def _directory_facts(path: Path, users: Writers, *, creates: bool) -> DirectoryFacts:

@@ -6,7 +6,8 @@ These do not count:
 
 - A process with the host's root directory. systemd gives many services a copy of the host's mounts.
 - The pods of this cluster.
-- A read-only mount, such as the `/` of cAdvisor or node-exporter.
+- A read-only mount, such as the `/` of cAdvisor or node-exporter. Older kernels leave the mounts below it writable, so
+  for a container that Docker knows, only the mounts that it was given count.
 """
 
 from __future__ import annotations
@@ -57,14 +58,14 @@ class Writers:
         by_id = {container.id: container for container in of_docker}
         running = set()
         for sandbox in sandboxes:
-            ids = [found for found in containers.RANDOM_ID.findall(sandbox.cgroups) if found in by_id]
-            writer = _writer(by_id[ids[-1]], is_running=True) if ids else Writer(process=sandbox.process)
-            self._known.append((writer, sandbox.places))
-            running.update(ids)
+            if ids := by_id.keys() & containers.RANDOM_ID.findall(sandbox.cgroups):
+                running |= ids
+            else:
+                self._known.append((Writer(process=sandbox.process), sandbox.places))
         for container in by_id.values():
-            if container.comes_back and container.id not in running:
-                sources = [container.source_of(mount) for mount in container.mounts if mount.is_writable]
-                self._known.append((_writer(container, is_running=False), [*map(self._place_of, sources)]))
+            if container.id in running or container.comes_back:
+                places = [self._place_of(container.source_of(mount)) for mount in container.mounts if mount.is_writable]
+                self._known.append((_writer(container, is_running=container.id in running), places))
 
     def of(self, directory: Path) -> tuple[Writer, ...]:
         """Return the containers that mount a directory, a part of it, or a directory above it."""

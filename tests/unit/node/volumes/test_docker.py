@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 from pathlib import Path, PurePosixPath
+from types import SimpleNamespace
 
 import pytest
 
@@ -34,13 +35,14 @@ def write(path, text=""):
 @pytest.fixture
 def host(tmp_path, monkeypatch):
     """The root of a host on which Docker is installed, and does not run."""
-    for name in ("DEFAULT_ROOT", "CONFIGURATION", "SNAP_ROOT", "SNAP_CONFIGURATION"):
+    for name in ("DEFAULT_ROOT", "CONFIGURATION", "SNAP_ROOT", "SNAP_CONFIGURATION", "SUBORDINATE_IDS"):
         monkeypatch.setattr(engines, name, tmp_path / getattr(engines, name).relative_to("/"))
     monkeypatch.setattr(engines, "UNITS", (tmp_path / "units",))
     monkeypatch.setattr(engines, "UNIT_VARIABLES", (tmp_path / "etc/default/docker",))
     monkeypatch.setattr(engines, "_running_daemons", list)
     monkeypatch.setattr(engines.shutil, "which", lambda _: "/usr/bin/dockerd")
-    monkeypatch.setattr(engines.pwd, "getpwall", lambda: [type("User", (), {"pw_dir": tmp_path / "ann", "pw_uid": 1})])
+    monkeypatch.setattr(engines.pwd, "getpwnam", lambda name: SimpleNamespace(pw_dir=tmp_path / name))
+    write(tmp_path / "etc/subuid", "ann:100000:65536\n")
     monkeypatch.setattr(writers, "sandboxes", lambda _: [])
     return tmp_path
 
