@@ -172,7 +172,7 @@ async def finish(client: AsyncClient, claim: Document, origin: Origin) -> None:
     annotations: dict[str, str | None] = {FILLING: None}
     if source == FROM_DIRECTORY:
         annotations[FILLED_WITH] = fingerprint
-    elif isinstance(origin, NamedVolume):
+    elif isinstance(origin, NamedVolume) and fingerprint:  # `down` may have replaced the claim by an empty one
         copy = Copy(source, origin.name, namespace, name, fingerprint)
         record = {copy.annotation: msgspec.json.encode(copy).decode()}
         with ignoring("NotFound"):

@@ -13,8 +13,11 @@ from steersman_common import scaledtozero
 
 async def check(intake: Intake, conversion: Conversion, names: Sequence[str], existing: Mapping[str, Service]) -> None:
     """Refuse data that the services in `names` cannot use."""
-    starting = [name for name in names if conversion.services[name][-1]["spec"].get("replicas") != 0]
-    running = [name for name, service in existing.items() if not service.is_stopped or _is_restarting(service)]
+    started = {name for name, service in existing.items() if not service.is_stopped or _is_restarting(service)}
+    wanted = [name for name in names if conversion.services[name][-1]["spec"].get("replicas") != 0]
+    starting = [name for name in wanted if name not in started]
+    # A job that has finished, or waits for its schedule, does not show that Docker has stayed away from its claims.
+    running = [name for name in started if existing[name].kind not in ("jobs", "cronjobs")]
     try:
         await intake.check(starting=starting, running=running, new=conversion.services.keys() - existing.keys())
     except IntakeError as error:
