@@ -77,6 +77,11 @@ async def change(client: AsyncClient, volume: Volume, request: Request, progress
         )
     if _is_as_requested(claim, volume, storage_class, request):
         return None
+    if not volume.node and annotations_of(volume.document).get(local.LAYOUT) == local.IMAGE:
+        # Deleting the old volume would also delete the files that are not in its image.
+        raise VolumeError(
+            builder.shared_image_message(volume.name, annotations_of(volume.document)[local.SELECTED_NODE])
+        )
     if awaited_backup(claim):
         raise VolumeError(f"the restore of {volume.claim} has not finished: repeat it first")
 
