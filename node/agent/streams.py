@@ -11,6 +11,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from contextlib import aclosing
+from dataclasses import replace
 from pathlib import Path
 
 import grpc
@@ -37,8 +38,10 @@ from steersman._streamframes import FRAME_BYTES, POD_STARTING
 from steersman.clock import Clock
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
+from steersman_common.kubelet.security import MAX_ID, Security, numeric_id, security
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.streams import RefusedError, log_start, log_stream
+from steersman_common.pods.execs import command_of
 from steersman_common.process.cancellation import cancel_all
 from steersman_common.wellknown import DEFAULT_CONTAINER
 
@@ -166,17 +169,18 @@ class StreamServer:
     async def _exec(self, start: streams_pb2.ExecStart, peer: Peer) -> None:
         if start.outlives_client and (await peer.receive()).client_gone:
             return  # the client left before its streams were open
-        _, name, state = self._find(start.namespace, start.pod, start.container)
+        pod, name, state = self._find(start.namespace, start.pod, start.container)
         if state is None or not isinstance(state.state, Running):
             raise _not_running(name, state)
         if state.paused is not None:
             raise RefusedError(400, "BadRequest", f"container {name} is paused. {state.paused.message}")
-        if not start.command:
+        if not (command := command_of(start)):
             raise RefusedError(400, "BadRequest", "you must specify at least one command for the container")
+        user = _exec_user(pod, name, start.user) if start.user else None
         size = await peer.first_size() if start.tty else None
         try:
             process = await self._runtime.exec(
-                state.container_id, start.command, tty=start.tty, stdin=start.stdin, size=size
+                state.container_id, command, tty=start.tty, stdin=start.stdin, size=size, user=user
             )
         except RuntimeFailure as error:
             await peer.send(Frame(exit=streams_pb2.ExitStatus(code=126, error=error.message)))
@@ -287,6 +291,17 @@ class StreamServer:
                     left -= len(text)
                     if left <= 0:
                         return
+
+
+def _exec_user(pod: Pod, name: str, requested: str) -> Security:
+    """Return a container's security settings with another USER[:GROUP]. Raises RefusedError."""
+    containers = (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)
+    own = security(pod, next(container for container in containers if container.name == name))
+    user, _, group = requested.partition(":")
+    if any((numeric_id(part) or 0) > MAX_ID for part in (user, group)):
+        raise RefusedError(400, "BadRequest", f"invalid user {requested!r}: an ID must be at most {MAX_ID}")
+    # As with Docker, a named group replaces those that /etc/group gives the user.
+    return replace(own, user=user or "0", group=group, image_groups=own.image_groups and not group)
 
 
 async def _send_whole(body: bytes, peer: Peer) -> None:

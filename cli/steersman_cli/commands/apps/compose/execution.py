@@ -16,7 +16,6 @@ import click
 from steersman._causes import COMMAND_NOT_STARTED, has_cause
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
@@ -29,7 +28,6 @@ from steersman_cli.compose.releases.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_warnings
 from steersman_cli.framework.terminal import run_stream
-from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.text.terminal import printable
 
 _VOLUME: Final = re.compile(r"(?:(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):)?(?P<target>/[^:]*)(?::(?P<mode>[\w,]+))?")
@@ -62,17 +60,9 @@ def _uses_terminal(flags: dict[str, Any]) -> bool:
     return flags["interactive"] and not flags["no_tty"] and sys.stdin.isatty() and sys.stdout.isatty()
 
 
-def _user_of(pod: Pod) -> str:
-    """Return the `user` of a pod's service."""
-    context = pod.spec.containers[0].security_context
-    if context is None or context.run_as_user is None:
-        return valid_options_of(pod).user
-    return str(context.run_as_user) if context.run_as_group is None else f"{context.run_as_user}:{context.run_as_group}"
-
-
 @click.command("exec", context_settings={"allow_interspersed_args": False})
 @_process_options
-@click.option("-u", "--user", hidden=True)
+@click.option("-u", "--user", metavar="USER[:GROUP]", default="", help="Run as this user name or ID.")
 @index_option
 @click.argument("service")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
@@ -82,7 +72,7 @@ def exec_(invocation: Invocation, /, service: str, command: tuple[str, ...], **f
 
     \b
     Examples:
-      steer compose exec -it db psql
+      steer compose exec --user postgres db psql
       steer compose exec -T -e DEBUG=1 web cat /etc/hosts
     """
     words = command_in(command[1:] if command[0] == "--" else command, _environment(flags["env"]), flags["workdir"])
@@ -90,18 +80,13 @@ def exec_(invocation: Invocation, /, service: str, command: tuple[str, ...], **f
 
     async def work(client: AsyncClient) -> int:
         pod = (await invocation.running(client, service, flags["index"]))[0].pod
-        if flags["user"] not in (None, _user_of(pod)):
-            switch = invocation.command("exec {} su {} -c COMMAND", service, flags["user"])
-            run = invocation.command("run --rm --user {} {} ...", flags["user"], service)
-            raise click.ClickException(
-                f"--user is not supported: a command runs as its container's user. If that is root, use `{switch}`. "
-                f"`{run}` starts another container, which shares only the volumes"
-            )
         start = pb.ExecStart(
             namespace=pod.namespace,
             pod=pod.name,
             container=pod.spec.containers[0].name,
-            command=words,
+            command=() if flags["user"] else words,
+            user=flags["user"],
+            user_command=words if flags["user"] else (),
             stdin=stdin,
             stdout=True,
             stderr=not terminal,
@@ -111,6 +96,11 @@ def exec_(invocation: Invocation, /, service: str, command: tuple[str, ...], **f
         try:
             return await run_stream(await client.exec(start), stdin=stdin, terminal=terminal)
         except ApiError as error:
+            # Serves 0.9.0: its members and agents do not read `user_command`.
+            if flags["user"] and "you must specify at least one command" in error.message:
+                raise click.ClickException(
+                    f"nothing was run: --user needs Steersman 0.10 on the control hosts and on node {pod.spec.node_name}"
+                ) from None
             if not has_cause(error, COMMAND_NOT_STARTED):
                 raise
             click.echo(printable(error.message), err=True)
