@@ -7,17 +7,21 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-import msgspec
-
 from steersman.document import Document
-from steersman_cli.compose.conversion import _nameservers, _privileges
+from steersman_cli.compose.conversion import _devices, _nameservers, _privileges
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion._podstorage import PodStorage
 from steersman_cli.compose.conversion._sharing import Sharing
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_common.annotations import PUBLISH_ON_LOCALHOST
 from steersman_common.pods import sysctls
-from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, HOST_GATEWAY, ContainerOptions, Healthcheck
+from steersman_common.pods.containeroptions import (
+    CONTAINER_OPTIONS,
+    HOST_GATEWAY,
+    ContainerOptions,
+    Healthcheck,
+    encoded,
+)
 from steersman_common.text.durations import parse_duration
 
 OTHER_LABELS: Final = "compose.steersman.io/labels"  # annotation of a pod: labels whose names Kubernetes does not allow
@@ -47,7 +51,7 @@ def metadata(service: Document, container_options: ContainerOptions, *, local: b
     annotations = {key: value for key, value in declared.items() if _ANNOTATION_KEY.fullmatch(key)}
     if invalid := {key: value for key, value in declared.items() if key not in annotations}:
         annotations[OTHER_LABELS] = json.dumps(invalid)
-    annotations[CONTAINER_OPTIONS] = msgspec.json.encode(container_options).decode()
+    annotations[CONTAINER_OPTIONS] = encoded(container_options)
     published = local and service.get("network_mode") == "host"
     return {"labels": {PUBLISH_ON_LOCALHOST: "true"} if published else {}, "annotations": annotations}
 
@@ -76,7 +80,8 @@ def options(
         shares=sharing.shares,
         joins=sharing.joins,
         no_network=service.get("network_mode") == "none",
-        tun=_privileges.needs_tun(service, notes),
+        tun=_privileges.needs_tun(service),
+        devices=_devices.node_devices(service, notes),
         ulimits=_privileges.ulimits(service, notes),
         pids_limit=_privileges.pids_limit(service),
         keep=True,

@@ -1,4 +1,4 @@
-"""Converts a service's user, capabilities, security options, devices and ulimits."""
+"""Converts a service's user, capabilities, security options, TUN device and ulimits."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Final, cast, get_args
 
 from steersman.document import Document
 from steersman_cli.compose.conversion.notes import Notes
-from steersman_common.pods.containeroptions import TUN_DEVICE, Ulimit
+from steersman_common.pods.containeroptions import Ulimit
+from steersman_common.pods.nodedevices import TUN_DEVICE
 
 _TRUE: Final = ("1", "t", "T", "true", "True", "TRUE")  # as Go parses them
 _FALSE: Final = ("0", "f", "F", "false", "False", "FALSE")
@@ -76,14 +77,8 @@ def is_tun(entry: Document) -> bool:
     return is_whole and entry.get("source") == TUN_DEVICE and entry.get("target") in (None, "", TUN_DEVICE)
 
 
-def needs_tun(service: Document, notes: Notes) -> bool:
-    """Whether a service asks for the TUN device. Other devices are refused."""
-    for device in service.get("devices") or ():
-        # A privileged container has all of its node's devices.
-        is_present = service.get("privileged") and device["source"].startswith("/dev/")
-        if not is_tun(device) and not (is_present and device.get("target") in (None, "", device["source"])):
-            reason = f"{device['source']} is not passed on: only {TUN_DEVICE} and reserved GPUs are, or all with `privileged`"
-            notes.leave_out(reason, "devices", unsafe=True)
+def needs_tun(service: Document) -> bool:
+    """Whether a service asks for the TUN device."""
     return any(is_tun(entry) for key in ("devices", "volumes") for entry in service.get(key) or ())
 
 

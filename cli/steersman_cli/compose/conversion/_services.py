@@ -188,6 +188,9 @@ class ServiceConverter:
         }
         options = _pods.options(service, storage, sharing, notes, local=self.local, job=self._is_job(name))
         options = replace(options, dns=_nameservers.upstreams(service, project.all_services, notes))
+        for device in options.devices:
+            if device.is_privileged:
+                spec.setdefault("volumes", []).append(device.volume)
         metadata = _pods.metadata(service, options, local=self.local)
         metadata["labels"] |= selector | _isolation.labels(service)
         metadata["labels"] |= _isolation.shared_labels(project.document, service.get("networks") or ())
