@@ -25,7 +25,6 @@ from typing import Annotated, Any, Final, Literal
 import msgspec
 
 from steersman.types import KubeObject
-from steersman_common.pods.nodedevices import TUN_DEVICE as TUN_DEVICE  # noqa: PLC0414
 from steersman_common.pods.nodedevices import NodeDevice
 from steersman_common.wellknown import CONTAINER_STATUS_UNKNOWN
 
