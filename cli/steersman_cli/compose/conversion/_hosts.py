@@ -19,8 +19,9 @@ from typing import Final
 from steersman.document import Document
 from steersman_cli.compose.conversion import _ingresses, _isolation, _logins, _xports
 from steersman_cli.compose.conversion._claims import SERVICE, object_name
+from steersman_cli.compose.conversion._ingresses import INGRESS_PREFIX
 from steersman_cli.compose.conversion._isolation import Labelled
-from steersman_cli.compose.conversion._xports import INGRESS_PREFIX, Host
+from steersman_cli.compose.conversion._xports import Host
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_cli.compose.loading.project import CADDY_KEY, PORTS_KEY, Project
 from steersman_common.annotations import ACME_ENABLED

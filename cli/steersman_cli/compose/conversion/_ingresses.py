@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 
 from steersman.document import Document
 from steersman_cli.compose.conversion._claims import SERVICE
-from steersman_cli.compose.conversion._xports import INGRESS_PREFIX
 
+INGRESS_PREFIX: Final = "x-ports."  # followed by the host
 PATH_SERVICES: Final = "compose.steersman.io/path-services"  # annotation of a joined Ingress: the service of each path
 _NGINX: Final = "nginx.ingress.kubernetes.io/"
 LOGIN_SECRET: Final = f"{_NGINX}auth-secret"
@@ -71,12 +71,19 @@ def login_secrets(documents: Iterable[Document]) -> set[tuple[str, str]]:
     return {("Secret", login) for login in logins if login}
 
 
+def is_host(ingress: Document) -> bool:
+    """Whether an Ingress of a project has the name and the marks that `x-ports` gives."""
+    metadata = ingress["metadata"]
+    has_services = SERVICE in metadata["labels"] or PATH_SERVICES in (metadata.get("annotations") or {})
+    return has_services and bool(metadata["name"].startswith(INGRESS_PREFIX))
+
+
 def routes(ingress: Document) -> list[tuple[str, Document]]:
     """Return each path of an Ingress that `up` has written, with its service."""
     paths = [path for rule in ingress["spec"].get("rules", ()) for path in rule.get("http", {}).get("paths", ())]
     if service := ingress["metadata"]["labels"].get(SERVICE):
         return [(service, path) for path in paths]
-    return list(zip(ingress["metadata"]["annotations"][PATH_SERVICES].split(","), paths, strict=True))
+    return list(zip(ingress["metadata"]["annotations"].get(PATH_SERVICES, "").split(","), paths, strict=False))
 
 
 def with_routes(ingress: Document, chosen: Iterable[tuple[str, Document]]) -> Document | None:
@@ -120,4 +127,4 @@ def with_joined(documents: Sequence[Document]) -> list[Document]:
 def urls(ingress: Document) -> list[tuple[str, str]]:
     """Return the service and the URL of each path."""
     host = ingress["metadata"]["name"].removeprefix(INGRESS_PREFIX)
-    return [(service, f"https://{host}{path['path'].rstrip('/')}") for service, path in routes(ingress)]
+    return [(service, f"https://{host}{path.get('path', '').rstrip('/')}") for service, path in routes(ingress)]

@@ -8,8 +8,8 @@ from difflib import get_close_matches
 from typing import Final, NamedTuple
 
 from steersman.document import Document
+from steersman_cli.compose.conversion._ingresses import INGRESS_PREFIX
 
-INGRESS_PREFIX: Final = "x-ports."  # followed by the host
 ROOT: Final = "/"
 _KEYS: Final = ("host", "port", "path", "allow", "login")
 _MAX_HOST_LENGTH: Final = 253 - len(INGRESS_PREFIX)

@@ -11,11 +11,9 @@ import re
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _hosts, networking
+from steersman_cli.compose.conversion import _hosts, _ingresses, networking
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
 from steersman_cli.compose.conversion._copies import FILE_KEY
-from steersman_cli.compose.conversion._ingresses import PATH_SERVICES
-from steersman_cli.compose.conversion._xports import INGRESS_PREFIX
 from steersman_cli.compose.releases import _pinning
 from steersman_common.changes import LAST_APPLIED
 
@@ -51,8 +49,7 @@ def is_own(document: Document) -> bool:
         return _pinning.is_version(name) or set(manifest.get("data") or manifest.get("binaryData") or ()) == {FILE_KEY}
     service, spec = service_of(document), manifest.get("spec") or {}
     if document["kind"] == "Ingress":
-        has_services = SERVICE in metadata["labels"] or PATH_SERVICES in (metadata.get("annotations") or {})
-        return has_services and name.startswith(INGRESS_PREFIX)
+        return _ingresses.is_host(manifest)
     if service is None:
         return document["kind"] == "NetworkPolicy" and bool(_NETWORK_POLICY.match(name))
     is_headless = spec.get("clusterIP") == "None" and spec.get("publishNotReadyAddresses")

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_cli.compose.conversion import _hosts, _ingresses
-from steersman_cli.compose.releases import _ownership
 from steersman_cli.compose.releases._removal import INGRESSES, VOLUMES, Remover
 from steersman_cli.compose.releases._states import POLL_S, Service
 from steersman_common.network.ingressevents import CERTIFICATE_FAILED, HOST_CONFLICT, NO_CA
@@ -35,15 +34,8 @@ async def is_confirmed(remover: Remover, services: Mapping[str, Service]) -> boo
 
 
 async def urls(remover: Remover) -> list[tuple[str, str]]:
-    """Return the service and the URL of each host."""
-    return urls_of(await remover.objects(INGRESSES))
-
-
-def urls_of(ingresses: Iterable[Document]) -> list[tuple[str, str]]:
-    """Return the service and the URL of each path in those Ingresses that `up` has made."""
-    return [
-        url for ingress in filter(_ownership.is_own, ingresses) for url in _ingresses.urls(_ownership.applied(ingress))
-    ]
+    """Return the service and the URL of each host and path."""
+    return [url for ingress in await remover.objects(INGRESSES) for url in _ingresses.urls(ingress)]
 
 
 def url_of(ingress: Document) -> str:
@@ -74,7 +66,7 @@ async def check(
     while True:
         failures, delays = [], []
         for ingress in await remover.objects(INGRESSES):
-            if any(service in services for service, _ in urls_of([ingress])):
+            if any(service in services for service, _ in _ingresses.routes(ingress)):
                 try:
                     delays += await _delays(client, ingress, say_once, needs_certificate=certificate_s is not None)
                 except NotServedError as error:

@@ -19,11 +19,11 @@ from steersman_cli.compose.releases import (
     _agents,
     _checks,
     _classes,
+    _closingports,
     _contents,
     _existingdata,
     _failure,
     _namespace,
-    _ports,
     _publication,
     _records,
     _removal,
@@ -142,7 +142,7 @@ class Up:
         await _classes.check(target, conversion.shared)
         await _adoption.check(target, conversion)
         await _agents.check(target.client, conversion, self._released)
-        await _ports.check_closing(target.client, conversion, self._released, target.objects.live, existing)
+        await _closingports.check(target.client, conversion, self._released, target.objects.live, existing)
         await _existingdata.check(self._intake, conversion, self._order, existing)
         conversion = replace(conversion, shared=(*conversion.shared, *self._intake.external_claims))
         for name in self._started:

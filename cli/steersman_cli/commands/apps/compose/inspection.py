@@ -13,8 +13,9 @@ from steersman._client.reads import Reads
 from steersman_cli.commands.apps.compose.history import listing_format_option, releases_of
 from steersman_cli.commands.apps.compose.ports import published_ports
 from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.compose.conversion import _ingresses
 from steersman_cli.compose.conversion._claims import PROJECT
-from steersman_cli.compose.releases import _publication, _states
+from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._states import Container, Service
 from steersman_cli.framework.output import (
     DATA_FORMATS,
@@ -35,8 +36,8 @@ ENDED_STATES: Final = ("exited", "removing")
 async def _urls(selection: Selection, client: Reads) -> list[tuple[str, str]]:
     """Return the service and the URL of each host."""
     with ignoring("Forbidden"):  # a project without hosts needs no such permission
-        labels = f"{PROJECT}={selection.project_name}"
-        return _publication.urls_of(await client.list("ingresses", selection.namespace, labels=labels))
+        listed = await client.list("ingresses", selection.namespace, labels=f"{PROJECT}={selection.project_name}")
+        return [url for ingress in filter(_ingresses.is_host, listed) for url in _ingresses.urls(ingress)]
     return []
 
 
