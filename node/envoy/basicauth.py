@@ -44,8 +44,9 @@ def stored_password(secret: Secret, user: str, *, by_user: bool) -> str:
     """
     if by_user:
         return _text(secret.data.get(user, ""))
-    lines = (line.partition(":") for line in _text(secret.data.get("auth", "")).splitlines())
-    return next((password.strip() for name, _, password in lines if name == user), "")
+    lines = _text(secret.data.get("auth", "")).splitlines()
+    entries = (line.partition(":") for line in lines if not line.startswith("#"))
+    return next((password.strip() for name, _, password in entries if name == user), "")
 
 
 def _text(encoded: str) -> str:

@@ -28,6 +28,11 @@ def test_users_of_a_secret():
     assert stored_password(Secret(data={"ann": b64encode(b"z").decode()}), "ann", by_user=True) == "z"
 
 
+def test_a_user_who_is_commented_out_has_no_password():
+    file = Secret(data={"auth": b64encode(b"#bob:y\n").decode()})
+    assert [stored_password(file, user, by_user=False) for user in ("bob", "#bob")] == ["", ""]
+
+
 def test_credentials():
     assert credentials("Basic " + b64encode(b"ann:a:b").decode()) == ("ann", "a:b")
     assert credentials("Bearer x") is None
