@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from steersman.client import AsyncClient
@@ -51,11 +51,12 @@ def owners(target: Target, documents: Sequence[Document], existing: Mapping[str,
 
 
 async def mounts(client: AsyncClient, conversion: Conversion, name: str, namespace: str) -> None:
-    """Create the missing directories of a service's bind mounts, and refuse a mount that is impossible."""
+    """Refuse a mount that is impossible."""
     if name in conversion.obstacles:
         raise StartError(f"service {name} cannot start: {conversion.obstacles[name]}")
-    if sources := conversion.sources.get(name):
-        await asyncio.to_thread(_prepare_sources, name, sources)
+    required = [source for source, create in conversion.sources.get(name, {}).items() if not create]
+    if required:
+        await asyncio.to_thread(_on_sources, name, required, Path.stat)
     shared_names = {document["metadata"]["name"] for document in conversion.shared}
     references = (
         ("persistentVolumeClaim", "claimName", VOLUMES),
@@ -73,13 +74,25 @@ async def mounts(client: AsyncClient, conversion: Conversion, name: str, namespa
                 )
 
 
-def _prepare_sources(service: str, sources: dict[str, bool]) -> None:
-    """Create the missing source directories of bind mounts as the user. The node would create them as root."""
-    for source, create in sources.items():
+async def create_sources(conversion: Conversion, names: Iterable[str]) -> None:
+    """Create the missing source directories of bind mounts, once all checks have passed.
+
+    They then belong to the user. The node would create them as root.
+    """
+
+    def create(path: Path) -> None:
+        if not path.exists():
+            path.mkdir(parents=True)
+
+    for name in names:
+        if sources := [source for source, creates in conversion.sources.get(name, {}).items() if creates]:
+            await asyncio.to_thread(_on_sources, name, sources, create)
+
+
+def _on_sources(service: str, sources: Iterable[str], action: Callable[[Path], object]) -> None:
+    for source in sources:
         try:
-            if create and not Path(source).exists():
-                Path(source).mkdir(parents=True)
-            Path(source).stat()
+            action(Path(source))
         except PermissionError:
             continue  # the node may have the permission that this user lacks
         except OSError as error:

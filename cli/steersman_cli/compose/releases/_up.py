@@ -145,9 +145,10 @@ class Up:
         await _closingports.check(target.client, conversion, self._released, target.objects.live, existing)
         await _existingdata.check(self._intake, conversion, self._order, existing)
         conversion = replace(conversion, shared=(*conversion.shared, *self._intake.external_claims))
-        for name in self._started:
-            if name not in self._kept or existing[name].kind == "jobs":
-                await _checks.mounts(target.client, conversion, name, target.namespace)
+        mounting = [name for name in self._started if name not in self._kept or existing[name].kind == "jobs"]
+        for name in mounting:
+            await _checks.mounts(target.client, conversion, name, target.namespace)
+        await _checks.create_sources(conversion, mounting)
 
     async def _announce_takeover(self) -> list[str]:
         """Return the services of an earlier version whose containers are replaced now."""

@@ -81,6 +81,7 @@ class ProjectRunner:
     async def check_mounts(self, conversion: Conversion, name: str) -> None:
         """Create the missing directories of a service's bind mounts, and refuse a mount that is impossible."""
         await _checks.mounts(self._client, conversion, name, self._namespace)
+        await _checks.create_sources(conversion, [name])
 
     async def down(self, *, volumes: bool) -> bool:
         """Remove the whole project, with its data if requested; return whether there was anything."""
