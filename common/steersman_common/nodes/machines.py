@@ -25,10 +25,12 @@ def this_machine() -> Machine:
 
 def node_of(machine: Machine, nodes: Iterable[Node]) -> str | None:
     """Return the name of the only node that reports a machine's IDs."""
+    if not all(machine):
+        return None
     names = []
     for node in nodes:
         info = node.status.node_info
-        if all(machine) and Machine(info.machine_id, info.boot_id) == machine:
+        if Machine(info.machine_id, info.boot_id) == machine:
             names.append(node.name)
     return names[0] if len(names) == 1 else None
 

@@ -78,7 +78,8 @@ class ClusterHandlers:
         with as_api_errors():
             stored = await self._context.store.range(self._context.registry.find(kind="Node").prefix)
         machine = machines.Machine(request.machine_id, request.boot_id)
-        node = machines.node_of(machine, (_node.decode(each.value) for each in stored.kvs))
+        candidates = (each.value for each in stored.kvs if request.boot_id.encode() in each.value)
+        node = machines.node_of(machine, map(_node.decode, candidates))
         # Vagrant's machines count as a lab too, but have files and addresses of their own.
         is_lab = self._in_lab and os.access(LAB_MACHINE_BOOT_ID, os.F_OK)
         return cluster_pb2.Location(is_lab=is_lab, node=node or "")
