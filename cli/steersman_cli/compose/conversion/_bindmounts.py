@@ -88,9 +88,9 @@ class BindMounts:
     def _add_directory(self, use: Use, directory: Directory) -> None:
         origin = directory.origin
         if origin is None and directory.existing is None:
-            _add_host_path(self._pod, use, {"path": str(use.source)})  # for `convert`, which only warns
+            _add_host_path(self._pod, use, {"path": use.source.as_posix()})  # for `convert`, which only warns
             if self._site.nodes is not None:
-                self._lack_node(str(use.source))
+                self._lack_node(use.source.as_posix())
             else:
                 self._pod.obstacles.append(
                     f"{use.source} needs a PersistentVolume on its node: {_binds.ONLY_ADMINISTRATORS}"
@@ -102,7 +102,7 @@ class BindMounts:
             self._require(use.definition, origin.path, origin.node)
         is_here = isinstance(origin, InPlace) and (origin.node, origin.path) == (self._site.node, str(directory.path))
         if is_here or (isinstance(origin, LocalDirectory) and directory.existing is None and not use.creates):
-            self._pod.sources[str(use.source)] = use.creates
+            self._pod.sources[use.source.as_posix()] = use.creates
         if not is_here and (difference := self._difference(directory, claim)):
             self._notes.change(difference, "volumes")
         for inner in self._sources.inside(use.source):
@@ -127,28 +127,35 @@ class BindMounts:
         return f"{directory.path} is not in use: its data stays in the claim {claim}"
 
     def _add_claim(self, claim: str, target: str, below: Path, mount: Document) -> None:
-        sub_path = str(below) if below.parts else None
+        sub_path = below.as_posix() if below.parts else None
         self._pod.add_claim(claim, claim, target, subPath=sub_path, **_read_only_options(mount))
 
     def _add_node_path(self, use: Use, path: NodePath) -> None:
         source: Document = {"path": path.path}
         is_of_project = self._sources.in_project(use.source)
-        if is_of_project and not use.is_writable and _nodechoice.is_global(use.definition):
+        if is_of_project and not use.is_writable and use.is_per_node:
             source["type"] = "File" if use.source.is_file() else "Directory"  # no node starts without these files
-        _add_host_path(self._pod, use, source)
-        is_here = self._site.node is not None and path.path == str(use.source) and path.node in (None, self._site.node)
+        self._pod.add(
+            self._sources.volume_of(use.source),
+            {"hostPath": source},
+            use.mount["target"],
+            **_read_only_options(use.mount),
+        )
+        is_here = (
+            self._site.node is not None and path.path == use.source.as_posix() and path.node in (None, self._site.node)
+        )
         if is_here and _nodechoice.allows(self._site, use.definition, self._site.node or ""):
             self._pod.sources[path.path] = use.creates
         elif is_of_project:
             self._notes.change(f"{use.mount['target']} stays {path.path}. This machine's files are not used", "volumes")
         if path.ties:
             self._tying.append(path)
-            if use.is_writable:
+            if use.is_writable:  # a file, a global service's directory, or what a workload mounts already
                 self._notes.change(f"{path.path} is a hostPath, so backups do not have it", "volumes")
 
     def _add_copied_directory(self, use: Use, store: Callable[[_copies.Copy], str]) -> None:
         source, target = use.source, use.mount["target"]
-        inner = [] if _nodechoice.is_global(use.definition) else self._sources.inside(source)
+        inner = [] if use.is_per_node else self._sources.inside(source)
         inner = [each for each in inner if not any(other.path in each.path.parents for other in inner)]
         try:
             if use.is_writable and not source.is_file():
@@ -166,7 +173,7 @@ class BindMounts:
         self._pod.add_copy("bind", copy, copy.kind, store(copy), target)
         taken = {mount["target"] for mount in use.definition.get("volumes") or ()}
         for directory in inner:
-            inner_target = str(PurePosixPath(target) / directory.path.relative_to(source))
+            inner_target = str(PurePosixPath(target, *directory.path.relative_to(source).parts))
             if inner_target not in taken:
                 self._add_claim(self._claim_of(directory), inner_target, Path(), use.mount)
 

@@ -12,9 +12,8 @@ from steersman_cli.compose.conversion.origins import InPlace
 from steersman_cli.compose.loading.project import Project
 
 BIND_SOURCE: Final = "compose.steersman.io/bind-source"  # annotation of a claim: the directory that it stands for
-IN_PLACE: Final = (
-    "compose.steersman.io/in-place"  # annotation of a claim: the directory that it has adopted, as NODE:PATH
-)
+# Annotation of a claim: the directory that it has adopted, as NODE:PATH.
+IN_PLACE: Final = "compose.steersman.io/in-place"
 ANONYMOUS: Final = "compose.steersman.io/anonymous-volume"  # annotation of a claim: where its container mounts it
 # Annotation of an anonymous volume's claim: its service.
 ANONYMOUS_OF: Final = "compose.steersman.io/anonymous-volume-of"

@@ -135,7 +135,7 @@ def of_directory(top: Path, *, without: Collection[Path] = ()) -> Copy:
             if size > MAX_BYTES or len(entries) > MAX_ENTRIES:
                 raise NotCopyableError(f"it has more than 1 MiB or {MAX_ENTRIES} files")
             content = None if is_directory else path.read_bytes()
-            entries[str(path.relative_to(top))] = _entry(content, status, keeps_owner=False)
+            entries[path.relative_to(top).as_posix()] = _entry(content, status, keeps_owner=False)
             if is_directory:
                 pending += sorted(set(path.iterdir()).difference(without), reverse=True)
     except OSError as error:

@@ -18,6 +18,7 @@ because they are on different machines when `steer` runs elsewhere.
 from __future__ import annotations
 
 import os
+import posixpath
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,11 +35,12 @@ _CHANGING: Final = ("/dev", "/proc", "/sys", "/var/log")  # a copy of their file
 
 
 class Use(NamedTuple):
-    """One bind mount of a service."""
+    """One bind mount of a service. It `is_per_node` if that service, or the one that declares it, runs on every node."""
 
     service: str
     definition: Document
     mount: Document
+    is_per_node: bool
 
     @property
     def source(self) -> Path:
@@ -95,12 +97,14 @@ class Sources:
         self._directory = directory
         self._root = _work_tree(self._directory)
         self._current = current
+        existing = list(self._existing(known))
+        self._stored = [each.path for each in existing if not isinstance(each.origin, InPlace)]
         self._kept: dict[Path, NodePath] = {}
         for use in uses:
-            if not _nodechoice.is_global(use.definition) and (kept := self._mounted_path(use)):
+            if not use.is_per_node and (kept := self._mounted_path(use)):
                 self._kept[use.source] = kept
         claimable = [use for use in uses if self._may_have_claim(use)]
-        self.directories = {each.path: each for each in self._existing(known) if self._stays(each, claimable)}
+        self.directories = {each.path: each for each in existing if self._stays(each, claimable)}
         homeless = [use for use in claimable if self._needs_claim(use) and self._containing(use.source) is None]
         for source in sorted({use.source for use in homeless}):  # outer directories come first
             if self._containing(source) is None:
@@ -130,15 +134,19 @@ class Sources:
         if kept := self._kept_path(use):
             return kept
         if not self.in_project(use.source):
-            return NodePath(str(use.source), ties=not self._is_system(use.source))
-        return NodePath(str(use.source), ties=True, node=self._site.node) if self._site.node else None
+            return NodePath(use.source.as_posix(), ties=not self._is_system(use.source))
+        return NodePath(use.source.as_posix(), ties=True, node=self._site.node) if self._site.node else None
+
+    def volume_of(self, source: Path) -> str:
+        """Return the name of a pod's volume for a hostPath. By it, another checkout recognizes the project's files."""
+        return f"path-{_binds.digest(self._portable(source))}"
 
     def _is_system(self, source: Path) -> bool:
         return not self.in_project(source) and (source == source.parent or any(map(source.is_relative_to, _SYSTEM)))
 
     def _portable(self, source: Path) -> str:
         """Return a source in a form that is the same in every checkout of the project."""
-        return os.path.relpath(source, self._directory) if self.in_project(source) else str(source)
+        return os.path.relpath(source, self._directory) if self.in_project(source) else source.as_posix()
 
     def _mounted_path(self, use: Use) -> NodePath | None:
         """Return the hostPath that a mount has in its service's workload, if its data must stay there."""
@@ -146,12 +154,22 @@ class Sources:
         old = current.mounts.get(use.mount["target"]) if current else None
         if current is None or old is None or self._is_system(use.source):
             return None
+        if self._is_adoptable(use, old.path, current.node):
+            return None
+        is_same, has_data = Path(old.path) == use.source, old.is_writable
         if self.in_project(use.source):  # the workload may come from another checkout
-            is_same = old.path.endswith(os.path.normpath(f"/{self._portable(use.source)}").rstrip("/"))
-            has_data = old.is_writable or (self._site.node is None and not _copies.is_small_file(use.source))
-        else:
-            is_same, has_data = Path(old.path) == use.source, old.is_writable
+            is_same = is_same or old.volume == self.volume_of(use.source)
+            if current.directory is not None:
+                is_same = is_same or old.path == posixpath.normpath(f"{current.directory}/{self._portable(use.source)}")
+            has_data = has_data or (self._site.node is None and not _copies.is_small_file(use.source))
         return NodePath(old.path, ties=True, node=current.node) if is_same and has_data else None
+
+    def _is_adoptable(self, use: Use, path: str, node: str | None) -> bool:
+        """Whether a claim in place would be the very directory that a hostPath is. Backups then include it."""
+        is_here = self._site.node is not None and (node, path) == (self._site.node, use.source.as_posix())
+        if not is_here or use.is_per_node or not os.path.isdir(path):  # noqa: PTH112 - it never raises
+            return False
+        return not any(self._has(stored, use.source) for stored in self._stored)
 
     def _kept_path(self, use: Use) -> NodePath | None:
         """Like `_mounted_path`, also for what is inside the hostPath of any service."""
@@ -160,12 +178,12 @@ class Sources:
         for path in (use.source, *use.source.parents):
             if path in self._kept and self._has(path, use.source):
                 kept = self._kept[path]
-                return kept._replace(path=str(kept.path / use.source.relative_to(path)))
+                return kept._replace(path=(kept.path / use.source.relative_to(path)).as_posix())
         return None
 
     def _may_have_claim(self, use: Use) -> bool:
         is_directory = os.path.isdir(use.source) or not os.path.exists(use.source)  # noqa: PTH110, PTH112 - never raise
-        if not is_directory or _nodechoice.is_global(use.definition):
+        if not is_directory or use.is_per_node:
             return False
         return self._kept_path(use) is None
 
@@ -190,7 +208,7 @@ class Sources:
             annotations = claim["metadata"].get("annotations", {})
             portable = annotations.get(_binds.BIND_SOURCE)
             # Each project has its own ./data, but projects in one namespace share an absolute path.
-            if portable is None or (project_of(claim) != known.project and not Path(portable).is_absolute()):
+            if portable is None or (project_of(claim) != known.project and not Path(portable).anchor):
                 continue
             path = Path(os.path.normpath(self._directory / portable))
             origin: InPlace | LocalDirectory | None = None
@@ -211,13 +229,15 @@ class Sources:
         node = self._site.node
         if not self.in_project(source):
             nodes = (
-                self._current[use.service].node_of([str(use.source)]) for use in uses if use.service in self._current
+                self._current[use.service].node_of([use.source.as_posix()])
+                for use in uses
+                if use.service in self._current
             )
             node = _nodechoice.choose(self._site, (use.definition for use in uses), next(filter(None, nodes), None))
         elif node is None:
             return Directory(source, self._portable(source), LocalDirectory(source))
         creates = all(use.creates for use in uses if use.source == source)
-        return Directory(source, self._portable(source), InPlace(node, str(source), creates) if node else None)
+        return Directory(source, self._portable(source), InPlace(node, source.as_posix(), creates) if node else None)
 
 
 def _work_tree(directory: Path) -> Path:

@@ -24,8 +24,9 @@ class Site:
 
 
 class HostPath(NamedTuple):
-    """A path of the node that a container mounts."""
+    """A path of the node that a container mounts, from the pod's `volume` of that name."""
 
+    volume: str
     path: str
     is_writable: bool
 
@@ -38,11 +39,13 @@ class Current:
         mounts: its hostPaths, by their path in the container.
         paths: all paths of the node that it names, also as devices.
         node: the node that it is tied to, or that has all its containers.
+        directory: the project's directory on the machine that has started it.
     """
 
     mounts: Mapping[str, HostPath]
     paths: frozenset[str]
     node: str | None = None
+    directory: str | None = None
 
     def node_of(self, paths: Iterable[str]) -> str | None:
         """Return the workload's node if it has one of these paths there already."""

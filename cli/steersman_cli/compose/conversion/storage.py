@@ -59,6 +59,7 @@ class Storage:
         self._known = known
         self._added_claims: set[str] = set()
         self._project = project.document
+        self._services = project.all_services
         self._labelled = labelled
         self._site = site
         self._current = current
@@ -73,18 +74,22 @@ class Storage:
                 self._driver_mounts[key] = mount
                 if mount["type"] == "tmpfs" and _containers_with(self._project, key) > 1:
                     self.notes[-1].change("each container gets a tmpfs of its own", "driver_opts", unsafe=True)
-        uses = [] if site.is_lab else list(self._uses(project))
+        uses = [] if site.is_lab else list(self._uses())
         self._sources = Sources(uses, site, _binds.directory_of(project), known, current)
 
-    def _uses(self, project: Project) -> Iterator[Use]:
-        for name, service in project.all_services.items():
-            for _, mount in self._mounts(name, service):
+    def _use(self, name: str, owner: str, mount: Document) -> Use:
+        is_per_node = any(_nodechoice.is_global(self._services[each]) for each in (name, owner))
+        return Use(name, self._services[name], mount, is_per_node)
+
+    def _uses(self) -> Iterator[Use]:
+        for name, service in self._services.items():
+            for owner, mount in self._mounts(name, service):
                 if (
                     mount["type"] == "bind"
                     and not _privileges.is_tun(mount)
                     and not _bindmounts.is_docker_socket(mount)
                 ):
-                    yield Use(name, service, mount)
+                    yield self._use(name, owner, mount)
 
     # --- the project's objects ---
 
@@ -117,7 +122,7 @@ class Storage:
         """Add the claim of a bind mount's directory, and return its name."""
         preferred = _unique_name("bind", directory.portable)
         # Each project has its own ./data.
-        volume = preferred if Path(directory.portable).is_absolute() else self._known.volume_name(preferred)
+        volume = preferred if Path(directory.portable).anchor else self._known.volume_name(preferred)
         annotations = {_binds.BIND_SOURCE: directory.portable}
         place = _binds.place_of(directory.existing) if directory.existing else directory.origin
         if isinstance(place, InPlace):
@@ -157,7 +162,7 @@ class Storage:
                 case "bind" if _bindmounts.is_docker_socket(mount):
                     notes.leave_out(_bindmounts.NO_DOCKER, "volumes", unsafe=True)
                 case "bind":
-                    binds.add(Use(name, service, mount), partial(self._store, object_name(f"{name}-bind-{number}")))
+                    binds.add(self._use(name, owner, mount), partial(self._store, object_name(f"{name}-bind-{number}")))
                 case "tmpfs":
                     settings = mount.get("tmpfs") or {}
                     options = [*mount.get("options", ())]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import posixpath
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -15,7 +16,7 @@ from steersman.kubeconfig import server_of
 from steersman.types import Node
 from steersman.v1 import cluster_pb2
 from steersman_cli.compose.conversion.origins import Current, HostPath, Site
-from steersman_cli.compose.releases._states import Service
+from steersman_cli.compose.releases._states import FILES, Service
 from steersman_common.nodes import machines
 from steersman_common.notfound import ignoring
 from steersman_common.wellknown import HOSTNAME
@@ -69,7 +70,7 @@ def _current(service: Service) -> Current:
     spec = service.workload["spec"]["template"]["spec"]
     paths = {volume["name"]: volume["hostPath"]["path"] for volume in spec.get("volumes", ()) if "hostPath" in volume}
     mounts = {
-        mount["mountPath"]: HostPath(paths[mount["name"]], not mount.get("readOnly"))
+        mount["mountPath"]: HostPath(mount["name"], paths[mount["name"]], not mount.get("readOnly"))
         for mount in spec["containers"][0].get("volumeMounts", ())
         if mount["name"] in paths
     }
@@ -77,4 +78,5 @@ def _current(service: Service) -> Current:
     nodes = {container.pod.spec.node_name for container in service.containers} - {""}
     if node is None and len(nodes) == 1 and service.kind != "daemonsets":
         node = nodes.pop()
-    return Current(mounts, frozenset(paths.values()), node)
+    first_file = service.workload["metadata"].get("annotations", {}).get(FILES, "").partition(",")[0]
+    return Current(mounts, frozenset(paths.values()), node, posixpath.dirname(first_file) or None)
