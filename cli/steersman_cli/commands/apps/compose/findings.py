@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 
 import click
 
+from steersman_cli.commands.apps.compose import dockersocket
 from steersman_cli.compose.conversion._pods import SYSCTL_NOT_ALLOWED
 from steersman_cli.compose.conversion.notes import Finding
 from steersman_cli.compose.loading.project import Project
@@ -40,7 +41,8 @@ def enforce(project: Project, findings: Collection[Finding], *, allowed: bool) -
     unsafe = [finding for finding in findings if finding.unsafe]
     if unsafe and not allowed:
         lines = "".join(f"\n  {printable(line)}" for line in _lines(project, unsafe))
-        lines += "".join(f"\n{printable(remedy)}" for remedy in _remedies(unsafe))
+        remedies = (*_remedies(unsafe), *dockersocket.remedy(project, unsafe))
+        lines += "".join(f"\n{printable(remedy)}" for remedy in remedies)
         raise click.ClickException(
             f"nothing was changed, because ignoring these keys can expose or lose something, or keep a service from "
             f"working:{lines}\n"
