@@ -80,10 +80,12 @@ class BindMounts:
         self._pod.obstacles.append(f"{path} is a path of one node: {_NAME_THE_NODE}, or run `steer` on that node")
 
     def _require(self, service: Document, path: str, node: str | None) -> None:
-        if node is not None and not _nodechoice.allows(self._site, service, node):
-            self._pod.obstacles.append(
-                f"{path} is on node {node}, where the service may not run: change its placement, or mount another path"
-            )
+        if node is None or _nodechoice.allows(self._site, service, node):
+            return
+        problem = "where the service may not run: change its placement"
+        if node not in (self._site.nodes or ()):
+            problem = "which has left the cluster: join it again, or restore the data from a backup"
+        self._pod.obstacles.append(f"{path} is on node {node}, {problem}, or mount another path")
 
     def _add_directory(self, use: Use, directory: Directory) -> None:
         origin = directory.origin
@@ -158,7 +160,7 @@ class BindMounts:
         inner = [] if use.is_per_node else self._sources.inside(source)
         inner = [each for each in inner if not any(other.path in each.path.parents for other in inner)]
         try:
-            if use.is_writable and not source.is_file():
+            if use.is_writable and use.is_per_node and not source.is_file():
                 raise _copies.NotCopyableError("a service with `mode: global` writes to it")
             copy = _copies.of_directory(source, without=[each.path for each in inner])
         except _copies.NotCopyableError as error:

@@ -30,7 +30,7 @@ def colocate(
 ) -> dict[str, str]:
     """Let each pod name the claims that must be on its node. Return why no node suits a service, by service."""
     in_place = {claim: origin.node for claim, origin in storage.origins.items() if isinstance(origin, InPlace)}
-    nodes = {**nodes, **in_place}
+    nodes = {**in_place, **nodes}  # an existing claim may have been recovered on another node
     persistent = {
         claim["metadata"]["name"]
         for claim in storage.objects
