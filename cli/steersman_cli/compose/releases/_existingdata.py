@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from steersman.types.meta import ObjectMeta
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.intake.intake import Intake, IntakeError
 from steersman_cli.compose.releases._states import Service
@@ -33,4 +34,4 @@ async def bring(intake: Intake) -> None:
 
 def _is_restarting(service: Service) -> bool:
     """A refusal would leave such a service stopped."""
-    return scaledtozero.RESTARTING in service.workload["metadata"].get("annotations", {})
+    return scaledtozero.is_restarting(ObjectMeta.from_dict(service.workload["metadata"]))

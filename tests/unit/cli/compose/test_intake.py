@@ -1,17 +1,23 @@
 """What `up` copies and refuses, given the nodes' answers, and how it reads a local directory."""
 
 import io
+import json
 import os
 import random
 import shutil
 import tarfile
 from pathlib import Path
+from unittest.mock import AsyncMock
+from urllib.parse import parse_qs
 
 import pytest
 
+from node.volumes.records.inventory import unreadable_directories
+from steersman.errors import ApiError
+from steersman.types import Node
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.conversion.origins import InPlace, NamedVolume, Site
-from steersman_cli.compose.intake import _localfiles, _needs, _verdict
+from steersman_cli.compose.intake import _asking, _localfiles, _needs, _verdict
 from steersman_cli.compose.intake._needs import Need, Needs
 from steersman_cli.compose.loading.project import Project
 from steersman_common.volumes.hostdata import (
@@ -21,6 +27,7 @@ from steersman_common.volumes.hostdata import (
     Findings,
     NodeFacts,
     Silence,
+    Survey,
     VolumeFacts,
     Writer,
 )
@@ -131,6 +138,21 @@ def test_the_nodes_are_not_asked_about_a_claim_that_a_service_runs_on(claims, ru
     project = Project("shop", {"name": "shop", "services": {"db": service}, "volumes": {"data": {}}}, ())
     needs = _needs.needs_of(project, convert(project, local=False), claims, (), ["db"], running, ())
     assert (_verdict.survey_for(needs) is not None) == asks
+
+
+@pytest.mark.parametrize(("has_docker", "silent"), [(True, ["a"]), (False, [])])
+async def test_a_cluster_without_the_survey_is_unknown_only_where_docker_is(has_docker, silent, tmp_path, monkeypatch):
+    async def page(_client, _node, _path, query):
+        return 200, json.dumps({"unreadable": unreadable_directories(tmp_path, parse_qs(query)["parent"])})
+
+    monkeypatch.setattr(_asking, "_DOCKER_FILES", (str(tmp_path / "dockerd"),))
+    monkeypatch.setattr(_asking.nodepages, "read", page)
+    if has_docker:
+        (tmp_path / "dockerd").touch()
+    client = AsyncMock()
+    client.transport.unary.side_effect = ApiError("MethodNotAllowed", "unknown method")
+    client.list.return_value = [Node.from_dict({"metadata": {"name": "a"}})]
+    assert list((await _asking.ask(client, Survey("shop", "shop", ("shop_data",)))).silent) == silent
 
 
 @pytest.fixture
