@@ -11,9 +11,9 @@ from steersman.types import Node
 from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.conversion.origins import InPlace
-from steersman_cli.compose.releases._applying import Target
 from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._removal import VOLUMES
+from steersman_cli.compose.releases._scope import Target
 from steersman_cli.compose.releases._states import POLL_S
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.backups.results import OPT_OUT

@@ -26,8 +26,6 @@ from steersman_cli.compose.releases._states import POLL_S, Service
 from steersman_cli.compose.releases._trials import Trial
 from steersman_cli.compose.releases._waiting import COMPLETED, HEALTHY, STARTED, StartError, Waiter
 
-__all__ = ["Application", "Dependencies", "Scope", "Target"]
-
 
 class Application:
     """One run of the procedure. Its methods raise StartError and ApiError.

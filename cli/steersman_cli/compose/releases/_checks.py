@@ -11,9 +11,9 @@ from steersman.document import Document
 from steersman_cli.compose.conversion._claims import SERVICE, project_of
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.releases import _takeover, _unsaved
-from steersman_cli.compose.releases._applying import Target
 from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._removal import VOLUMES
+from steersman_cli.compose.releases._scope import Target
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.backups import savedobjects

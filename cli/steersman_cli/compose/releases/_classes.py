@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from steersman.document import Document, annotations_of
 from steersman_cli.compose.releases import _ownership
-from steersman_cli.compose.releases._applying import Target
 from steersman_cli.compose.releases._pinning import key_of
+from steersman_cli.compose.releases._scope import Target
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command

@@ -11,10 +11,11 @@ from collections.abc import Sequence
 from steersman.errors import ApiError
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.releases import _rollback, _steps, _takeover, _trials
-from steersman_cli.compose.releases._applying import Application, Scope
+from steersman_cli.compose.releases._applying import Application
 from steersman_cli.compose.releases._records import Record
 from steersman_cli.compose.releases._releasing import Releaser, images_of, problem_of
 from steersman_cli.compose.releases._rollback import Destination, command
+from steersman_cli.compose.releases._scope import Scope
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.text.shell import shell_command

@@ -15,11 +15,12 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.compose.conversion import _ingresses
 from steersman_cli.compose.releases import _images, _pinning, _states
-from steersman_cli.compose.releases._applying import Application, Target
+from steersman_cli.compose.releases._applying import Application
 from steersman_cli.compose.releases._contents import Contents
 from steersman_cli.compose.releases._objects import FILE_KINDS
 from steersman_cli.compose.releases._records import History, Record
 from steersman_cli.compose.releases._removal import REVISIONS
+from steersman_cli.compose.releases._scope import Target
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.backups.savedobjects import mappings

@@ -27,10 +27,11 @@ from steersman_cli.compose.releases import (
     _takeover,
 )
 from steersman_cli.compose.releases._advice import compose_command
-from steersman_cli.compose.releases._applying import Application, Scope, Target
+from steersman_cli.compose.releases._applying import Application
 from steersman_cli.compose.releases._contents import Contents, Plan
 from steersman_cli.compose.releases._records import History, Record
 from steersman_cli.compose.releases._releasing import Releaser, images_of, running_digest
+from steersman_cli.compose.releases._scope import Scope, Target
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common import scaledtozero

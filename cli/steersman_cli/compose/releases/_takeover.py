@@ -19,11 +19,11 @@ from steersman_cli.compose.conversion import _binds, _imagevolumes, _pods, cronj
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _contents, _overlap, _ownership, _pinning, _states, _unsaved
-from steersman_cli.compose.releases._applying import Dependencies, Target
 from steersman_cli.compose.releases._contents import RECORDED, Contents, Plan
 from steersman_cli.compose.releases._objects import FILE_KINDS, PART_KINDS
 from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._records import History
+from steersman_cli.compose.releases._scope import Dependencies, Target
 from steersman_cli.compose.releases._states import STOPPED, Service
 from steersman_cli.compose.releases._stopping import REPLICAS
 from steersman_cli.compose.releases._waiting import COMPLETED, STARTED

@@ -35,13 +35,14 @@ from steersman_cli.compose.releases import (
     _takeover,
     _unsaved,
 )
-from steersman_cli.compose.releases._applying import Application, Scope
+from steersman_cli.compose.releases._applying import Application
 from steersman_cli.compose.releases._contents import Contents
 from steersman_cli.compose.releases._objects import FILE_KINDS
 from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._records import Record
 from steersman_cli.compose.releases._releasing import Releaser, images_of
 from steersman_cli.compose.releases._removal import VOLUMES
+from steersman_cli.compose.releases._scope import Scope
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 

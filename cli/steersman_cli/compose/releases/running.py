@@ -11,11 +11,11 @@ from steersman.config import ClusterConfig
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _checks, _contents, _jobs, _rollback
-from steersman_cli.compose.releases._applying import Target
 from steersman_cli.compose.releases._objects import Objects
 from steersman_cli.compose.releases._records import History
 from steersman_cli.compose.releases._releasing import Author, Releaser
 from steersman_cli.compose.releases._removal import Remover
+from steersman_cli.compose.releases._scope import Target
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._up import Up, UpOptions
 
