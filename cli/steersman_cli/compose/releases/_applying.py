@@ -172,7 +172,7 @@ class Application:
         self, name: str, dependencies: Mapping[str, Document], selected: Collection[str], pending: Collection[str]
     ) -> bool:
         """Whether a service's dependencies are met. Raises StartError if a required one has failed."""
-        if name not in self._scope.stopped and _steps.blocking(name, self.existing):
+        if name not in self._scope.stopped and self._steps.holds_back(name, self.existing):
             return False
         for other, dependency in dependencies.items():
             if other in pending:

@@ -48,6 +48,7 @@ class Steps:
         self._plans = plans
         self._due: dict[str, str] = {}  # the service of each step that is due
         self._stopped: set[str] = set()  # the services that wait for their steps without a container
+        self._held_back: set[str] = set()
         for name in started:
             plan, old = plans[name], existing.get(name)
             steps = [step for step in plan.steps if step in started]
@@ -63,6 +64,14 @@ class Steps:
 
     def is_due(self, name: str) -> bool:
         return name in self._due
+
+    def holds_back(self, name: str, existing: Mapping[str, Service]) -> bool:
+        """Whether a stopped service must wait for a step that still runs. That is reported once."""
+        running = _blocking(name, existing)
+        if running and not self.is_due(running[0]) and name not in self._held_back:
+            self._held_back.add(name)
+            self._target.say(f"service/{name}: waiting for {running[0]}, which an earlier command has started")
+        return bool(running)
 
     def timeouts_s(self) -> float:
         """Return how long the due steps may take by their own timeouts."""
@@ -87,12 +96,16 @@ class Steps:
         return True
 
     async def _stop(self, name: str, service: Service, step: str) -> None:
+        metadata = ObjectMeta.from_dict(service.workload["metadata"])
+        should_run = not service.is_stopped or scaledtozero.is_restarting(metadata)  # a killed `up` may have stopped it
+        if should_run:
+            self._stopped.add(name)
         if not service.is_stopped:
             self._target.say(f"service/{name}: stopping, because {step} must not run beside it")
+        if _needs_gpu(self._plans[step]):  # a stopped pod keeps its GPU
+            await self._target.remover.halt(service, restarting=should_run)
+        elif not service.is_stopped:
             await self._target.remover.stop([name], None, restarting=True)
-        elif not scaledtozero.is_restarting(ObjectMeta.from_dict(service.workload["metadata"])):
-            return  # a user has stopped it, and not a killed `up`
-        self._stopped.add(name)
 
     async def close(self, name: str, existing: Mapping[str, Service]) -> None:
         """Take note that a service has its release's template. A failure of its steps is no longer of interest."""
@@ -121,7 +134,7 @@ class Steps:
         existing = await self._target.remover.services() if self._stopped else {}
         resumed = []
         for name in sorted(self._stopped.intersection(existing)):
-            if running := blocking(name, existing):
+            if running := _blocking(name, existing):
                 self._target.say(f"Warning: service {name} stays stopped, because {running[0]} is still running")
             elif existing[name].is_stopped:
                 self._target.say(f"service/{name}: starting its previous container again")
@@ -130,7 +143,7 @@ class Steps:
         return resumed
 
 
-def blocking(name: str, existing: Mapping[str, Service]) -> list[str]:
+def _blocking(name: str, existing: Mapping[str, Service]) -> list[str]:
     """Return the running steps for which a stopped service must wait, also in a rollback."""
     if name not in existing or not existing[name].is_stopped:
         return []
@@ -146,8 +159,11 @@ def _must_stop(step: Plan, service: Plan, old: Service) -> bool:
     """Whether the old container has a volume or a GPU that it would not share with its successor either."""
     if not step.is_pre_start or scheduling.has_overlap(service.workload):
         return False
-    limits = step.template["spec"]["containers"][0].get("resources", {}).get("limits", {})
-    return GPU in limits or bool(written_volumes(old.workload["spec"]["template"]))
+    return _needs_gpu(step) or bool(written_volumes(old.workload["spec"]["template"]))
+
+
+def _needs_gpu(plan: Plan) -> bool:
+    return GPU in plan.template["spec"]["containers"][0].get("resources", {}).get("limits", {})
 
 
 def _has_failed(job: Service) -> bool:
