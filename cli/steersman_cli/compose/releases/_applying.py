@@ -172,8 +172,6 @@ class Application:
         self, name: str, dependencies: Mapping[str, Document], selected: Collection[str], pending: Collection[str]
     ) -> bool:
         """Whether a service's dependencies are met. Raises StartError if a required one has failed."""
-        if name not in self._scope.stopped and self._steps.holds_back(name, self.existing):
-            return False
         for other, dependency in dependencies.items():
             if other in pending:
                 return False
@@ -191,7 +189,7 @@ class Application:
                         f"a dependency of {name} failed: {error}", service=error.service, advice=error.advice
                     ) from None
                 self._say(f"service/{name}: an optional dependency failed: {error}")
-        return True
+        return name in self._scope.stopped or not self._steps.holds_back(name, self.existing)
 
     async def _start(self, name: str) -> bool:
         """Bring one service up to date. Returns whether its workload or its containers have changed."""
