@@ -1,7 +1,7 @@
 """Turns the objects of a namespace into those of a copy that cannot act on the original.
 
 References to the original namespace are redirected to the copy. The copy also gives up everything that both would
-share: hosts, addresses, storage outside claims, and the cluster-wide objects of Helm releases. The same rules apply to
+share: hosts, addresses, devices, storage outside claims, and the cluster-wide objects of Helm releases. The same rules apply to
 the manifests that Helm, Compose and `kubectl apply` have stored, which may have null in place of any field.
 
 `closedcopies` cuts the copy off from the network. So its pods also lose the ways around a NetworkPolicy: the node's
@@ -23,12 +23,15 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from steersman.document import Document
 from steersman_common.annotations import ACME_ENABLED, DNS_GROUP
 from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.network import ingressproxy, tracing
 from steersman_common.network.podsources import ALLOWED_SOURCES
+from steersman_common.pods import containeroptions
 from steersman_common.volumes import inplace, local
 from steersman_common.wellknown import NAMESPACE_NAME_LABEL
 from steersman_storage.backup.contents.selection import of_kind
@@ -169,6 +172,7 @@ class NamespaceCopy:
                 changes.append("is detached from the Gateways of other namespaces")
         for mapping in objects.mappings(document):
             changes += _without_host_access(mapping)
+            changes += _without_devices(mapping)
             if kind and isinstance(mapping.get("containers"), list):
                 changes += _detach_from_hosts(mapping)
         return document, changes
@@ -246,6 +250,21 @@ def _without_host_access(mapping: Document) -> Iterator[str]:
             yield f"has {field} turned off, because no NetworkPolicy confines such a pod"
     if mapping.get("mountPropagation") == "Bidirectional":  # only a privileged container may have it
         mapping["mountPropagation"] = "HostToContainer"
+
+
+def _without_devices(annotations: Document) -> Iterator[str]:
+    """Remove the node's devices, which the original uses, from a pod's container options. Yields the changes."""
+    text = annotations.get(containeroptions.CONTAINER_OPTIONS)
+    if not isinstance(text, str):
+        return
+    try:
+        options = containeroptions.decoded(text)
+    except ValueError:
+        return  # no container starts with these options
+    if removed := [device.source for device in options.devices if device.is_privileged]:
+        kept = tuple(device for device in options.devices if not device.is_privileged)
+        annotations[containeroptions.CONTAINER_OPTIONS] = containeroptions.encoded(replace(options, devices=kept))
+        yield f"does not get the node's {', '.join(removed)}"
 
 
 def _has_sockets(volume: Document) -> bool:

@@ -149,6 +149,15 @@ def test_a_rollback_in_a_copy_gets_neither_the_hosts_nor_the_files_of_the_origin
     assert not plan.template["spec"]["containers"][0]["securityContext"]["privileged"]
 
 
+def test_a_copy_does_not_get_the_originals_devices() -> None:
+    web = {"image": "web", "user": "app", "devices": [{"source": "/dev/sdb"}]}
+    project = Project("shop", {"name": "shop", "services": {"web": web}}, ())
+    spec = convert(project, local=True).services["web"][-1]["spec"]
+    template = copied(saved("Deployment", "web", "apps/v1", spec=spec))["spec"]["template"]
+    options = json.loads(template["metadata"]["annotations"]["steersman.io/container-options"])
+    assert (options["user"], options.get("devices")) == ("app", None)
+
+
 def record_of(contents: _contents.Contents) -> dict[str, Any]:
     encoded = base64.b64encode(_contents.encode(contents)).decode()
     return saved("ConfigMap", "r", metadata={"labels": {RELEASE: "1"}}, binaryData={OBJECTS_KEY: encoded})
