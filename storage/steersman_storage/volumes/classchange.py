@@ -225,9 +225,7 @@ async def _conclude(client: AsyncClient, new: Document, progress: Progress) -> b
         await _delete_claim(client, old, progress)
     with ignoring("AlreadyExists"):
         await client.create(journal.claim)
-    await datacheck.verify(client, namespace, name, data_id(new))
-    if (await client.get(CLAIMS, name, namespace))["spec"]["volumeName"] != new["metadata"]["name"]:
-        raise VolumeError(f"{namespace}/{name} has been created again with another volume: see `steer volume list`")
+    await _check_bound(client, new, namespace, name)
     if old is not None:
         progress.begin(f"deleting the old volume of {namespace}/{name}")
         await _delete_volume(client, journal.old_volume)
@@ -235,6 +233,22 @@ async def _conclude(client: AsyncClient, new: Document, progress: Progress) -> b
             progress.warn(inplace.left_message(old))
     await _forget(client, new)
     return True
+
+
+async def _check_bound(client: AsyncClient, new: Document, namespace: str, name: str) -> None:
+    """Wait until a claim has the new volume. If someone has created it with another one, all volumes stay."""
+
+    async def has_volume() -> bool:
+        return bool((await client.get(CLAIMS, name, namespace))["spec"].get("volumeName"))
+
+    await orphaned.until(has_volume, f"the claim {namespace}/{name} has no volume")
+    if (await client.get(CLAIMS, name, namespace))["spec"]["volumeName"] != new["metadata"]["name"]:
+        await _forget(client, new)
+        raise VolumeError(
+            f"the claim {namespace}/{name} was created again with another volume. Its earlier data is in "
+            f"{new['metadata']['name']}: see `steer volume list`"
+        )
+    await datacheck.verify(client, namespace, name, data_id(new))
 
 
 async def _forget(client: AsyncClient, new: Document) -> None:
