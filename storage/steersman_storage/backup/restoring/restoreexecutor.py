@@ -7,8 +7,8 @@ several volumes together, `prepare` each of them, then `swap` all, and then `run
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Generator, Mapping
-from contextlib import aclosing, asynccontextmanager, closing, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -199,7 +199,7 @@ class Executor:
             await source.salvaged.mark(self._client, volume)
         subject = label(source.saved.name, source.saved.claim)
         self._progress.begin(f"restoring {subject} on {plan.node.name}", source.saved.part.size)
-        async with aclosing(_read_in_thread(source.read())) as chunks:
+        async with aclosing(transfer.read_in_thread(source.read())) as chunks:
             async for chunk in chunks:
                 yield chunk
 
@@ -221,17 +221,3 @@ class Executor:
             self._progress.begin(f"{subject} is in the trash. {advice}")
             return
         self._progress.warn(f"{subject} was not found in the trash: look for {name} in `steer volume list`")
-
-
-async def _read_in_thread(chunks: Generator[bytes, None, None]) -> AsyncGenerator[bytes, None]:
-    """Yield the chunks of a generator that blocks, and close it."""
-    with closing(chunks):
-        while True:
-            reading = asyncio.ensure_future(asyncio.to_thread(next, chunks, b""))
-            try:
-                chunk = await asyncio.shield(reading)
-            finally:
-                await asyncio.gather(reading, return_exceptions=True)  # a running generator cannot be closed
-            if not chunk:
-                return
-            yield chunk
