@@ -26,6 +26,7 @@ from steersman_common.volumes import failover
 from steersman_common.volumes.data import HELD, SALVAGED_FROM, awaits_acceptance
 from steersman_common.volumes.local import (
     COPY_OF,
+    IN_PLACE,
     LAYOUT,
     PROVISIONER,
     SELECTED_NODE,
@@ -129,6 +130,11 @@ def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | No
         return f"the data source must be a PersistentVolumeClaim, not a {source.kind}: snapshots require a CSI driver"
     if original is None:
         return f'the source persistentvolumeclaim "{source.name}" is not bound'
+    if IN_PLACE in original.metadata.annotations:
+        return (
+            f'persistentvolumeclaim "{source.name}" is a directory in place, which cannot be cloned. Back it up, and '
+            "restore it into a new claim with --into"
+        )
     if not is_local(original):
         return (
             f'persistentvolumeclaim "{source.name}" cannot be cloned: its volume was not provisioned by {PROVISIONER}'

@@ -34,6 +34,17 @@ def located(volume: PersistentVolume, find: Find) -> PersistentVolume:
     return msgspec.structs.replace(volume, spec=volume.spec | {"local": {"path": str(path)}})
 
 
+def overlapping(volume: PersistentVolume, volumes: Iterable[PersistentVolume]) -> list[PersistentVolume]:
+    """Return the directories in place that share files with one: the same, those inside it, and those around it."""
+    path = Path(volume.spec["local"]["path"])
+    others = []
+    for other in filter(is_in_place, volumes):
+        other_path = Path(other.spec["local"]["path"])
+        if path.is_relative_to(other_path) or other_path.is_relative_to(path):
+            others.append(other)
+    return others
+
+
 def exists(path: Path, notes: Path) -> bool:
     """Whether a directory exists. Raises ConfigError if its disk is not mounted, and OSError."""
     if disks.is_empty(path):

@@ -196,7 +196,12 @@ class VolumeStreams:
         return pathusers.pods_using(volume, list(self._assignments.pods.values()))
 
     def _cgroups_of(self, volume: PersistentVolume) -> list[str]:
-        return [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
+        """Return the cgroups of the pods that can write to a volume. Other projects may use a directory in place too."""
+        volumes = [volume]
+        if userdirectories.is_in_place(volume):
+            assigned = dict(self._assignments.volumes)
+            volumes += userdirectories.overlapping(assigned.get(volume.name, volume), assigned.values())
+        return sorted({pod_path(self._cgroup_parent, pod.uid) for each in volumes for pod in self._pods_using(each)})
 
     def _lineage(self, start: pb.VolumesStart, volume: PersistentVolume) -> str:
         if userdirectories.is_in_place(volume):

@@ -202,9 +202,12 @@ async def _copy(client: AsyncClient, volume: Volume, new: Document, node: str, p
             raise
         return None
     except VolumeError as error:
-        if "does not fit into the volume" not in str(error):
+        if not builder.needs_image(builder.settings_of_volume(new), new):
             raise
-        raise VolumeError(f"{error}. Nothing was changed. Repeat the command with a larger --size") from None
+        size = builder.attainable_capacity(new)
+        raise VolumeError(
+            f"{error}. The claim is unchanged. If its data needs more than {size}, give a larger --size"
+        ) from None
 
 
 async def _conclude(client: AsyncClient, new: Document, progress: Progress) -> bool:

@@ -12,9 +12,11 @@ import pytest
 
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
+from node.volumes.copying import freezing
+from node.volumes.transfer import changes
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
-from steersman.types import Node
+from steersman.types import Node, Pod
 from steersman_common.volumes import inplace
 from steersman_storage.backup.repository.restic import Restic
 from tests.integration.backup.layered import Volume, change, describe
@@ -26,8 +28,9 @@ CLAIM = {
 }
 
 
-def assigned(host: TransferHost, path: Path) -> Document:
-    document = inplace.build_volume(CLAIM, Node.from_dict({"metadata": {"name": "node-1"}}), str(path))
+def assigned(host: TransferHost, path: Path, namespace: str = "shop") -> Document:
+    claim = merge_patch(CLAIM, {"metadata": {"namespace": namespace}})
+    document = inplace.build_volume(claim, Node.from_dict({"metadata": {"name": "node-1"}}), str(path))
     document["metadata"]["uid"] = "u"
     host.assignments.volumes[document["metadata"]["name"]] = PersistentVolume.from_dict(document)
     return document
@@ -61,7 +64,7 @@ def change_times(directory: Path) -> str:
 
 async def test_backups_have_the_files_and_change_nothing(volume: Volume, project: Path) -> None:
     rng = random.Random(0)
-    volume.shell("head -c 1000000 /dev/urandom >photo; mkdir changing")
+    volume.shell("head -c 1000000 /dev/urandom >photo; mkdir changing; mkfifo fifo")
     os.mknod(volume.path / "socket", stat.S_IFSOCK)
     for number in range(2):
         for _ in range(10):
@@ -112,3 +115,48 @@ async def test_agent_refuses_to_write_there(host: TransferHost, project: Path, m
     document, before = assigned(host, project / "files"), change_times(project)
     assert "was not provisioned" in await host.restore(document, b"", mode)
     assert change_times(project) == before
+
+
+@pytest.mark.parametrize("mode", [Start.EXPORT, Start.EXPORT_UNUSED], ids=["backup", "move"])
+async def test_disks_below_the_directory_are_included(host: TransferHost, project: Path, mode: Start.Mode) -> None:
+    (second := project / "files" / "disk2").mkdir()
+    run("mount", "-t", "tmpfs", "none", str(second))
+    (second / "film").write_text("on the second disk")
+    os.mknod(second / "socket", stat.S_IFSOCK)
+    try:
+        frames = await host.call(mode, assigned(host, project / "data"))
+    finally:
+        run("umount", str(second))
+    assert (frames[0].volumes_ready.live_reason, frames[-1].HasField("exit")) == ("", True)
+    assert b"on the second disk" in b"".join(frame.stdout for frame in frames)
+
+
+async def test_host_program_that_writes_during_the_pause_makes_the_copy_live(
+    host: TransferHost, project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    list_files = changes.list_files
+
+    def list_and_write(directory: Path) -> changes.Listing:
+        listing = list_files(directory)
+        with (project / "files" / "log").open("a") as log:
+            log.write("line\n")
+        return listing
+
+    monkeypatch.setattr(changes, "list_files", list_and_write)
+    frames = await host.call(Start.EXPORT, assigned(host, project / "data"))
+    assert "a program outside its pods" in frames[0].volumes_ready.live_reason
+
+
+async def test_pods_of_other_claims_on_the_same_files_are_paused_too(
+    host: TransferHost, project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    paths = {"shop": "files", "inside": "files/new", "around": ".", "beside": "files-2"}
+    documents = {namespace: assigned(host, project / path, namespace) for namespace, path in paths.items()}
+    for namespace in paths:
+        spec = {"containers": [], "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data-1"}}]}
+        metadata = {"name": "p", "namespace": namespace, "uid": namespace}
+        host.assignments.pods[f"{namespace}/p"] = Pod.from_dict({"metadata": metadata, "spec": spec})
+    monkeypatch.setattr(freezing, "frozen", frozen := Mock(wraps=freezing.frozen))
+    await host.export(documents["shop"])
+    paused = {cgroup.rpartition("/pod")[2] for cgroup in frozen.call_args.kwargs["pausing"]}
+    assert paused == {"shop", "inside", "around"}

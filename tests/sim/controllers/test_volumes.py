@@ -14,7 +14,7 @@ from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
-from steersman_common.volumes import failover, holds
+from steersman_common.volumes import failover, holds, inplace
 from steersman_common.volumes import listing as volumelisting
 from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
@@ -404,3 +404,16 @@ async def test_storage_quota_keeps_a_claims_limit(world: Any) -> None:
     await world.fixpoint()
     (volume,) = await world.client.list("persistentvolumes")
     assert not volume["metadata"]["annotations"].keys() & {SIZE, UNLIMITED}
+
+
+async def test_clone_of_a_directory_in_place_says_what_to_do(world: Any) -> None:
+    await nodes(world, "n1")
+    source = claim() | {"metadata": {"name": "data", "namespace": "default"}}
+    await world.apply(
+        storage_class(), inplace.build_volume(source, await world.client.get(Node, "n1"), "/srv/data"), source
+    )
+    await world.apply(claim("copy", dataSource={"kind": "PersistentVolumeClaim", "name": "data"}))
+    await world.fixpoint()
+    assert any(
+        "restore it into a new claim" in event["message"] for event in await world.client.list("events", "default")
+    )
