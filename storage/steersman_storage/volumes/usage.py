@@ -12,7 +12,6 @@ from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_common.backups.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.notfound import ignoring
-from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import inplace
 from steersman_common.volumes.data import claim_users
@@ -42,9 +41,6 @@ async def _how_to_stop(client: AsyncClient, pod: Pod, claim: str) -> str:
     workload = document = pod.to_dict()
     if is_ephemeral_claim(await client.get(CLAIMS, claim, pod.namespace)):
         return "The claim is an ephemeral volume, which is deleted when the pod stops. Save its files with `steer cp`"
-    if project := pod.metadata.labels.get(COMPOSE_PROJECT):
-        down = shell_command("steer compose -p {} down", project, namespace=pod.namespace)
-        return f"Remove the project's containers first, which keeps its volumes: `{down}`"
     with suppress(ApiError):
         for kinds in (("ReplicaSet", "StatefulSet"), ("Deployment",)):
             if (owner := controller_of(workload)).get("kind") in kinds:

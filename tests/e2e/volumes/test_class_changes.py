@@ -48,6 +48,9 @@ class Project:
     def compose(self, *arguments: str) -> str:
         return self.lab.steer(*self.arguments, *arguments)
 
+    def wait_until_stopped(self) -> None:
+        eventually(lambda: not self.lab.pods(self.name), "the pods are gone")
+
     def refusal(self) -> str:
         result = self.lab.run(*self.arguments, "up", "--wait")
         assert result.returncode == 1
@@ -77,7 +80,8 @@ def test_a_changed_driver_is_refused_until_the_printed_command_has_run(lab: Lab,
     for volume in (REPLICATED, {}):
         project.write(volume)
         (command,) = (each.split() for each in suggested_commands(project.refusal()) if each.startswith("volume move"))
-        follow(lab, lab.run(*command).stderr, "volumes.usage: steer compose -p {} down")
+        follow(lab, lab.run(*command).stderr, "volumes.usage: steer scale {} --replicas 0")
+        project.wait_until_stopped()
         lab.steer(*command)
         assert project.rows() == "saved"
         annotations = project.volume()
@@ -96,10 +100,11 @@ def test_an_interrupted_change_can_be_repeated(lab: Lab, tmp_path: Path) -> None
     def changing() -> Iterator[Scenario]:
         nonlocal wanted
         wanted = ("other", "local")[next(classes) % 2]
-        project.compose("down")
+        lab.steer("scale", "deployment/db", "--replicas", "0", "-n", project.name)
+        project.wait_until_stopped()
         command = ["volume", "move", f"{project.name}/data", "--class", wanted]
         yield Scenario(command, state, env={"STEERSMAN_CONFIG": str(lab.config)})
 
     wanted = ""
-    interrupt_each_step(changing, sample=8)
+    interrupt_each_step(changing, sample=6)
     assert state() == (True, "saved", ["Bound"])

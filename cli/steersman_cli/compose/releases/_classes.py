@@ -64,13 +64,13 @@ async def _refusal(target: Target, claim: Document, live: Document) -> str:
     problem = f"the claim {name} has the storage class {current or 'none'}, and not {wanted}, so nothing was changed"
     if not live["spec"].get("volumeName"):
         delete = shell_command("steer delete pvc {}", name, namespace=target.namespace)
-        return f"{problem}. It has no data yet: run `steer compose down` and `{delete}`, and repeat this command"
+        return f"{problem}. It has no data yet: run `{delete}`, and repeat this command"
     template, values = "steer volume move {} --class {}", [name, wanted]
     if annotations_of(claim).get(local.UNLIMITED) != "true":
         template += " --size {}"
         values.append(claim["spec"]["resources"]["requests"]["storage"])
     move = shell_command(template, *values, namespace=target.namespace)
-    return f"{problem}. To move its data, run `steer compose down` and `{move}`, and repeat this command"
+    return f"{problem}. To move its data, run `{move}`, which says how to stop its pods. Then repeat this command"
 
 
 async def _default_class(target: Target) -> str:
@@ -96,5 +96,5 @@ async def _warn_of_image(target: Target, live: Document) -> None:
             move = shell_command("steer volume move {} --to {}", name, node, namespace=target.namespace)
             target.say(
                 f"Warning: the claim {name} is a disk image of {builder.attainable_capacity(volume)}. To remove that "
-                f"limit, run `steer compose down` and `{move}`"
+                f"limit, run `{move}`, which says how to stop its pods"
             )
