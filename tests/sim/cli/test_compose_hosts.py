@@ -138,3 +138,12 @@ async def test_only_a_successful_up_lets_more_clients_in(world, seed):
         else:
             assert await access(releases) == (tuple(sorted(wanted.get("allow", ()))), wanted.get("login"))
             assert set((await paths(releases)).values()) == services.keys()
+
+
+@simulated
+async def test_a_host_is_withdrawn_when_one_service_drops_it_and_the_other_is_removed(world):
+    releases = shop(world)
+    await releases.up(web=plain(1, **at()), api=plain(1, **at("/api")))
+    await releases.up(UpOptions(remove_orphans=True), web=plain(1))
+    assert await paths(releases) == {}
+    assert sum("is no longer public" in line for line in releases.said) == 1

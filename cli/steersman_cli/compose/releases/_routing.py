@@ -96,6 +96,7 @@ class Routing:
                     await self._objects.delete(rival)
         # A host leaves its old port before that is closed. A published port is given up before it is taken.
         await self._hosts.switch(parts, {*names, *leaving})
+        await self._hosts.delete_rest(parts, lambda service: service in leaving)
         for part in sorted(_without_hosts(parts), key=lambda part: bool(self._rivals(part))):
             await self._objects.put(part)
 
