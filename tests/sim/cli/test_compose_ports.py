@@ -128,6 +128,24 @@ async def test_up_refuses_to_close_a_port_and_prints_a_constraint_that_works(wor
 
 
 @simulated
+async def test_a_renamed_service_does_not_close_its_port_unasked(world):
+    releases = await machines(world)
+    await up_as_0_9(releases, web=plain(1, **PORTS))
+    assert "service site would stop answering" in await releases.refused(site=plain(1, **PORTS))
+
+
+@simulated
+async def test_the_constraint_names_a_node_at_which_the_port_answers(world):
+    releases = await machines(world, {"node-1": ADDRESSES["node-1"], "node-2": "198.51.100.2"})
+    await releases.client.patch("nodes", "node-2", {"spec": {"unschedulable": True}})
+    await up_as_0_9(releases, web=plain(1, **PORTS))
+    await releases.client.patch("nodes", "node-2", {"spec": {"unschedulable": False}})
+    constraint = yaml.safe_load((await releases.refused(web=plain(1, **PORTS))).splitlines()[-1])
+    await releases.up(web=plain(1, **constraint, **PORTS))
+    assert await printed(releases) == ["198.51.100.2:8080"]
+
+
+@simulated
 async def test_a_single_server_needs_no_constraint(world):
     releases = await machines(world, {"node-1": ADDRESSES["node-1"]})
     await up_as_0_9(releases, web=plain(1, **PORTS))

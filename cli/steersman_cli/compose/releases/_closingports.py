@@ -11,14 +11,13 @@ from typing import Final
 from steersman._client.reads import Reads
 from steersman.document import Document
 from steersman.types import Service
+from steersman_cli.compose.conversion._claims import project_of
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.releases import _overlap, _states
-from steersman_cli.compose.releases._pinning import key_of
 from steersman_cli.compose.releases._ports import Nodes, nodes_of, read_nodes
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.network.nodebalancer import condition_of
-from steersman_common.network.publishedports import recent_nodes
 from steersman_common.volumes.local import SELECTED_NODE
 
 _ANY_NODES: Final = ("node.role", "node.platform.")  # a constraint on these chooses no node
@@ -32,14 +31,16 @@ async def check(
     existing: Mapping[str, _states.Service],
 ) -> None:
     """Raises StartError if one of these services would lose an address, and its file does not say where it runs."""
+    balancers = [each for each in live.values() if each["kind"] == "Service" and _overlap.is_balancer(each)]
+    on_every_node = [each for each in balancers if not _overlap.keeps_client_address(each)]
     changing = {}
     for name in names:
         if _is_placed(conversion.definitions[name]):
             continue
         for part in filter(_overlap.keeps_client_address, conversion.services[name]):
-            old = live.get(key_of(part))
-            if old is not None and not _overlap.keeps_client_address(old):
-                changing[name] = Service.from_dict(old)
+            for old in on_every_node:  # the port may come from another service
+                if project_of(old) == project_of(part) and _overlap.ports_of(old).keys() & _overlap.ports_of(part):
+                    changing[name] = Service.from_dict(old)
     if not changing:
         return
     containers = [container for service in existing.values() for container in service.containers]
@@ -47,8 +48,9 @@ async def check(
     problems = []
     for name, balancer in changing.items():
         workload = conversion.services[name][-1]
-        homes = nodes_of(containers, name) or _claim_nodes(workload, live) or recent_nodes(balancer)[:1]
-        if problem := _closing(name, balancer, homes, nodes):
+        with_data = _claim_nodes(workload, live)
+        homes = nodes_of(containers, name) or with_data
+        if problem := _closing(name, balancer, homes, nodes, can_move=not with_data):
             problems.append(problem)
     if problems:
         raise StartError(
@@ -74,7 +76,7 @@ def _claim_nodes(workload: Document, live: Mapping[tuple[str, str], Document]) -
     return []
 
 
-def _closing(name: str, balancer: Service, homes: Sequence[str], nodes: Nodes) -> str | None:
+def _closing(name: str, balancer: Service, homes: Sequence[str], nodes: Nodes, *, can_move: bool) -> str | None:
     """Say which addresses a service may lose, and which constraint keeps it on its `homes`. None if it loses none."""
     entries = balancer.status.load_balancer.ingress
     if condition_of(balancer) is None:
@@ -90,8 +92,9 @@ def _closing(name: str, balancer: Service, homes: Sequence[str], nodes: Nodes) -
     closing = [entry.ip for entry in entries if entry.ip not in kept]
     if not closing:
         return None
-    if not homes:
-        homes = [node for node in nodes.listed or () if closing[0] in nodes.addresses([node])]
+    answering = [node for node in nodes.listed or () if closing[0] in nodes.addresses([node])]
+    if len(closing) == len(entries) and can_move and answering:
+        homes = answering[:1]
         closing = [address for address in closing if address not in nodes.addresses(homes)] or closing
     verb = "would" if nodes.listed is not None else "may"
     where = " and ".join(homes) or "a node from `steer get nodes`"
