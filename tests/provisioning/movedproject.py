@@ -112,8 +112,8 @@ DATA = {
     "a named volume": ("web", f"set -- /uploads; {LIST_FILES}"),
     "Redis": ("redis", "redis-cli lrange orders 0 -1"),
 }
-IN_NAMED_VOLUMES = ("a named volume", "Redis")
-NAMES = "for name in db database shop-db-1 shop-db-1.shop_default; do nc -w 5 $name 5432 -e true; echo $name $?; done"
+COPIED = ("single files", "a named volume", "Redis")  # Steersman leaves the originals as they are
+NAMES = "for name in db database shop-db-1; do nc -w 5 $name 5432 -e true; echo $name $?; done"
 
 
 def prepare_server(admin: Administrator, host: Host, scratch: Path) -> None:

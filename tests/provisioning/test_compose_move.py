@@ -12,10 +12,10 @@ import pytest
 from tests.provisioning.administrator import USER, Administrator
 from tests.provisioning.commands import everywhere, switch_off, switch_on
 from tests.provisioning.movedproject import (
+    COPIED,
     DATA,
     DIRECTORY,
     EVENTS,
-    IN_NAMED_VOLUMES,
     Project,
     check_out,
     prepare_server,
@@ -165,7 +165,7 @@ def test_docker_finds_its_directories_and_volumes_again(
 ) -> None:
     admin.follow(docker.host, runbook("move-from-compose.md", "Go back to Docker"))
     docker.await_services()
-    assert docker.data() == later_data | {kind: expected.data[kind] for kind in IN_NAMED_VOLUMES}
+    assert docker.data() == later_data | {kind: expected.data[kind] for kind in COPIED}
     assert docker.network() == expected.network
 
 
