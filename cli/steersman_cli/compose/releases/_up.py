@@ -24,6 +24,7 @@ from steersman_cli.compose.releases import (
     _existingdata,
     _failure,
     _namespace,
+    _podsecurity,
     _publication,
     _records,
     _removal,
@@ -143,6 +144,9 @@ class Up:
         await _classes.check(target, conversion.shared)
         await _adoption.check(target, conversion)
         await _agents.check(target.client, conversion, self._released)
+        await _podsecurity.check(
+            target.client, conversion, [name for name in self._started if name in names or name not in existing]
+        )
         await _closingports.check(target.client, conversion, self._released, target.objects.live, existing)
         await _existingdata.check(self._intake, conversion, self._order, existing)
         conversion = replace(conversion, shared=(*conversion.shared, *self._intake.external_claims))
