@@ -10,6 +10,8 @@ from click.testing import CliRunner
 from node.flags import pressure as options
 from node.pressure.shutdown import InhibitorError, ShutdownManager
 from node.settings.pressure import ShutdownPeriods
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
+from tests.unit.node.pods.containers import reboot, running
 
 CRITICAL = 2_000_000_000
 
@@ -153,3 +155,15 @@ async def test_without_logind_the_agent_warns_once_and_keeps_trying(node):
 def test_impossible_periods_are_refused(flag, words):
     command = click.command()(options.pressure_options(lambda **flags: options.pop_settings(flags)))
     assert words in CliRunner().invoke(command, [flag]).output
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_a_kept_container_stops_in_place_and_runs_again_afterwards(node, pod, is_cancelled):
+    web = await node.start(pod(metadata={"annotations": {CONTAINER_OPTIONS: '{"keep": true, "restart": "no"}'}}))
+    host = Host(node)
+    await host.announce(True)
+    await node.time.advance(5)
+    assert (host.locked, await running(node), web.status()["phase"]) == (False, set(), "Running")
+    await (host.announce(False) if is_cancelled else reboot(node))
+    await node.time.advance(1)
+    assert (await running(node), await node.runtime.pods_with_layers()) == ({"main"}, [web.pod.uid])
