@@ -71,9 +71,11 @@ class Housekeeping:
         self._host.exits.forget(container_id)
 
     async def _remove_layers(self) -> None:
+        """An assigned pod keeps its layers even without a worker, which may have failed to start."""
         for uid in await self._host.runtime.pods_with_layers():
             worker = self._workers.get(uid)
-            if worker is None or worker.torn_down:
+            is_assigned = any(pod.uid == uid for pod in self._host.assignments.pods.values())
+            if worker.torn_down if worker is not None else not is_assigned:
                 await self._host.runtime.remove_layers(uid)
 
     async def _forget(self, uid: str) -> None:

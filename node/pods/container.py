@@ -444,7 +444,7 @@ class ContainerWorker:
         local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran_s)
         kind = "ephemeral_container" if self._ephemeral else "init_container" if self.init else "container"
         self._host.metrics.terminations.labels(kind, terminated.exit_code, terminated.reason).inc()
-        self.pod.spawn(termination.forget_old_logs(self._host, self._key(), keeps_runs=bool(local.layer_image)))
+        self.pod.spawn(termination.forget_old_logs(self._host, self._key(), keeps_runs=local.layer_image is not None))
         self.pod.changed(urgent=True)
 
     # --- helpers ---

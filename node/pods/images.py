@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from node.pods.context import ContainerContext
 from node.pods.credentialproviders import ProviderError
 from node.pods.credentials import node_auths, pull_secrets
 from node.runtime import interface as rt
 from steersman_common.annotations import EVENT_PULLED_IMAGE
-from steersman_common.images import namespaces
-from steersman_common.images.errors import Cause
 from steersman_common.text.durations import go_duration
 
 
@@ -31,29 +31,20 @@ class ContainerImages:
                 await self._host.runtime.show_image(pod.uid, image, self._host.volumes.path(pod, volume))
 
     async def of_container(self) -> rt.Image:
-        """Return the image for the next instance. Kept files stay with their image, even if its tag has moved."""
-        spec, local = self._container.spec, self._container.local
-        if local.image_id and local.layer_image == spec.image:
-            present = await self._host.runtime.image(spec.image, self._user(spec.image))
-            if present is not None and present.repo_digest == local.image_id:
-                return present
-            try:
-                return await self.ensure(namespaces.plain(local.image_id), "IfNotPresent")
-            except rt.RuntimeFailure as failure:
-                if failure.cause not in (Cause.NOT_FOUND, Cause.OFFLINE):
-                    raise
-                message = f"The container is recreated without its files, because its image is gone: {failure}"
-                self._event("ImageWarning", message, warning=True)
-        return await self.ensure(spec.image, spec.image_pull_policy)
+        """Return the image for the next instance.
 
-    def _user(self, name: str) -> rt.ImageUser:
-        secrets = pull_secrets(self._pod.pod, name, self._host.assignments.secrets)
-        return rt.ImageUser(self._pod.pod.namespace, secrets, self._container.local.image_id)
+        A kept layer holds its image's files. So it needs no registry, even if the tag has moved or the image is deleted.
+        """
+        spec, kept = self._container.spec, self._container.local.layer_image
+        if kept and kept.name == spec.image and self._pod.pod.uid in await self._host.runtime.pods_with_layers():
+            return msgspec.json.decode(kept.description, type=rt.Image)
+        return await self.ensure(spec.image, spec.image_pull_policy)
 
     async def ensure(self, name: str, policy: str) -> rt.Image:
         """Return an image, after pulling it if the pull policy requires that. Raises RuntimeFailure."""
         host, self.requested = self._host, name
-        user = self._user(name)
+        secrets = pull_secrets(self._pod.pod, name, host.assignments.secrets)
+        user = rt.ImageUser(self._pod.pod.namespace, secrets, self._container.local.image_id)
         present = await host.runtime.image(name, user)
         if present is not None and policy != "Always" and not await host.runtime.is_outdated(name, user):
             self._event("Pulled", f'Container image "{name}" already present on machine')

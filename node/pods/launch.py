@@ -6,6 +6,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
+import msgspec
+
 from node.pods import healthcheck, paused, plan, sharing
 from node.pods.context import ContainerContext, PodContext, Stopping
 from node.pods.owners import Owner
@@ -15,7 +17,7 @@ from steersman.types.core import Container
 from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.phase import default_waiting_state
 from steersman_common.kubelet.resolution import options_for
-from steersman_common.kubelet.state import Terminated
+from steersman_common.kubelet.state import LayerImage, Terminated
 from steersman_common.pods.containeroptions import NamespaceKind
 from steersman_common.process.cancellation import is_cancelled
 
@@ -120,7 +122,7 @@ async def _start_instance(
                 worker.event("Created", f"Created container: {spec.name}")
             raise
     host.metrics.phase.labels("start").observe(host.clock.monotonic() - began)
-    local.layer_image = spec.image if built.keeps_layer else ""
+    local.layer_image = LayerImage(spec.image, msgspec.json.encode(image).decode()) if built.keeps_layer else None
     if is_counted:
         host.metrics.restarts.inc()
     worker.event("Created", f"Created container: {spec.name}")

@@ -13,10 +13,12 @@ from collections.abc import Callable
 from typing import Final
 
 from node.pods.context import PodContext
+from node.pods.spec import key_of
 from node.runtime import interface as rt
-from steersman.types.core import Pod
+from steersman.types.core import ContainerStatus, Pod
 from steersman_common.kubelet.phase import default_waiting_state
-from steersman_common.kubelet.state import ContainerLocal, Fulfilled, PodLocal, Running, Waiting
+from steersman_common.kubelet.state import ContainerLocal, Fulfilled, PodLocal, Running, Terminated, Waiting
+from steersman_common.kubelet.status import RUNTIME_PREFIX
 from steersman_common.pods import stopping
 from steersman_common.pods.containeroptions import STOPPED, valid_options_of
 from steersman_common.pods.stopping import Request
@@ -24,15 +26,35 @@ from steersman_common.pods.stopping import Request
 log = logging.getLogger(__name__)
 
 RETRY_S: Final = 1.0  # the delay after the runtime has failed to send a signal
+MAX_STARTS: Final = 10_000  # how far the search for a lost attempt number goes; this takes some milliseconds
 
 # Stops the running instance of the container with this name, with a grace period. Returns False if it has no worker yet.
 StopInstance = Callable[[str, float | None], bool]
 
 
 def adopt(pod: Pod, local: PodLocal) -> None:
-    """Note which requests earlier agents have carried out, even if their record was lost."""
-    if local.fulfilled is None and valid_options_of(pod).keep:
-        local.fulfilled = Fulfilled(stopping.fulfilled(pod), stopping.is_stopped(pod))
+    """Begin to take a pod's requests. If the pod's record was lost, its status says what earlier agents have done."""
+    if local.fulfilled is not None or not valid_options_of(pod).keep:
+        return
+    local.fulfilled = Fulfilled(stopping.fulfilled(pod), stopping.is_stopped(pod))
+    for status in pod.status.container_statuses:
+        container = local.containers.get(status.name)
+        if container is not None and not container.container_id and status.container_id:
+            _recover(pod, container, status)
+
+
+def _recover(pod: Pod, container: ContainerLocal, status: ContainerStatus) -> None:
+    """Continue after the last reported instance. Its attempt orders the logs, and each start has reset the restarts."""
+    container_id = (status.container_id or "").removeprefix(RUNTIME_PREFIX)
+    attempts = range(status.restart_count, status.restart_count + MAX_STARTS)
+    attempt = next((each for each in attempts if container_id.startswith(key_of(pod, status.name, each).stem)), None)
+    if attempt is None:
+        return
+    container.container_id, container.attempt = container_id, attempt
+    container.restart_count = status.restart_count
+    if (ended := status.state.terminated) is not None and ended.finished_at:
+        container.state = Terminated(ended.exit_code, ended.reason or "", ended.finished_at, container_id=container_id)
+        container.crashes = int(ended.reason != STOPPED)
 
 
 def is_stopped(context: PodContext, name: str) -> bool:

@@ -64,6 +64,13 @@ class StopProgress(Struct):
     ignores_signal: bool = False
 
 
+class LayerImage(Struct, frozen=True):
+    """The image below a container's kept files: its name in the pod's spec, and the runtime's description as JSON."""
+
+    name: str
+    description: str
+
+
 class ContainerLocal(Struct):
     """The state of one container across its restarts. Each run of the container is an *instance*.
 
@@ -99,7 +106,7 @@ class ContainerLocal(Struct):
     is_post_start_pending: bool = False  # the running instance's postStart hook has not succeeded
     stop: StopProgress | None = None  # set while the running instance is being stopped
     paused: Waiting | None = None  # what the status shows while the running instance is frozen for lack of disk space
-    layer_image: str = ""  # with the container option `keep`: the spec's image when the last instance started
+    layer_image: LayerImage | None = None  # only with the container option `keep`
 
     @property
     def is_serving(self) -> bool:

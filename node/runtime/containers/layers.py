@@ -57,9 +57,13 @@ async def prepare(client: Containerd, spec: ContainerSpec) -> Sequence[types_pb2
         client.containers.Create(create, metadata=client.metadata, timeout=CALL_S), grpc.StatusCode.ALREADY_EXISTS
     )
     request = snapshots_pb2.PrepareSnapshotRequest(snapshotter=client.snapshotter, key=key, parent=spec.image.chain_id)
-    await ignoring(
-        client.snapshots.Prepare(request, metadata=client.metadata, timeout=CALL_S), grpc.StatusCode.ALREADY_EXISTS
-    )
+    try:
+        return list((await client.snapshots.Prepare(request, metadata=client.metadata, timeout=CALL_S)).mounts)
+    except grpc.aio.AioRpcError as error:
+        if error.code() is grpc.StatusCode.NOT_FOUND:  # the image is gone, and there is no layer to hold
+            await removal.delete_record(client, holder_id)
+        if error.code() is not grpc.StatusCode.ALREADY_EXISTS:
+            raise
     mounts = snapshots_pb2.MountsRequest(snapshotter=client.snapshotter, key=key)
     return list((await client.snapshots.Mounts(mounts, metadata=client.metadata, timeout=CALL_S)).mounts)
 

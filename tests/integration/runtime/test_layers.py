@@ -2,10 +2,16 @@
 
 import asyncio
 
+import msgspec
+import pytest
+
 from node.runtime.client import CALL_S
 from node.runtime.containerd import snapshots_pb2
 from node.runtime.containers import layers
+from node.runtime.interface import Image
 from tests.support.patience import PATIENCE_S
+
+pytestmark = pytest.mark.slow
 
 COUNT = ("sh", "-c", "echo run >>/runs; grep -c run /runs")
 
@@ -35,6 +41,16 @@ async def test_files_and_logs_outlast_instances_and_agents_until_the_layer_is_re
     await bench.runtime.remove_layers(sandbox.pod_uid)
     assert sandbox.pod_uid not in await bench.runtime.pods_with_layers()
     assert layers.snapshot_key("", await bench.spec(sandbox=sandbox, keeps_layer=True)) not in await snapshots(bench)
+
+
+async def test_a_layer_needs_no_image(bench):
+    sandbox, image = await bench.sandbox(), await bench.image()
+    await run(bench, sandbox, 0)
+    await bench.runtime.remove_image(image.name)
+    await bench.again()
+    await bench.runtime.start()
+    described = msgspec.json.decode(msgspec.json.encode(image), type=Image)
+    assert await bench.text(await run(bench, sandbox, 1, image=described)) == "2\n"
 
 
 async def test_an_agent_without_holders_frees_a_layer_only_after_its_instance(bench):

@@ -56,6 +56,21 @@ async def test_a_stopped_container_stays_stopped_until_it_is_started(node, pod, 
     assert (kept.is_fulfilled, await running(node), kept.status["restartCount"]) == (True, {"main"}, 0)
 
 
+async def test_without_its_record_a_stopped_container_keeps_its_exit_and_the_order_of_its_logs(node, pod):
+    kept = await Kept(node, pod).create()
+    for is_stop in (True, False, True, False, True):
+        await kept.ask(stop=is_stop)
+    before = kept.status
+    kept.document["status"] = kept.worker.status()
+    await node.kill()
+    await node.boot()
+    await kept.create()
+    assert (await running(node), kept.status["containerID"]) == (set(), before["containerID"])
+    assert kept.status["state"]["terminated"]["reason"] == "Stopped"
+    await kept.ask()
+    assert (await node.running()).key.attempt == 3
+
+
 async def test_a_stop_is_fulfilled_only_after_the_hook_and_the_grace_period(node, pod):
     node.runtime.obeys_signals = False
     main = {"name": "main", "image": "busybox", "lifecycle": {"preStop": {"sleep": {"seconds": 3}}}}
@@ -90,7 +105,9 @@ async def test_a_signal_is_sent_once_and_leaves_the_restart_policy_in_force(node
 
 
 async def test_a_restart_keeps_the_image_although_its_tag_has_moved(node, pod):
-    kept = await Kept(node, pod, containers=[{"name": "main", "image": "busybox", "imagePullPolicy": "Always"}]).create()
+    kept = await Kept(
+        node, pod, containers=[{"name": "main", "image": "busybox", "imagePullPolicy": "Always"}]
+    ).create()
     before = kept.status["imageID"]
     for name, image in node.runtime.registry.items():
         node.runtime.registry[name] = replace(image, digest="sha256:" + "f" * 64)
