@@ -5,6 +5,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, closing
+from unittest.mock import AsyncMock
 
 import click
 import pytest
@@ -14,12 +15,14 @@ from control.simulation import session
 from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
 from steersman.simulation import Simulation
+from steersman.types import Node, Pod
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin._crowding import CODE, mention_crowded_replicas
 from steersman_cli.commands.admin.reboots import effects, spreading, turn
 from steersman_cli.commands.admin.reboots.effects import Allowed
 from steersman_cli.commands.admin.reboots.plan import control_plane_outages, plan_nodes
 from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_common.pods import stopping
 from tests.sim.undo.world import CLAIM, POD, SETTINGS, caller, job, manifest, simulated, workload
 
 NODES = ["node-1", "node-2", "node-3"]
@@ -245,3 +248,18 @@ async def test_nodes_that_take_no_pod_are_no_reason_for_a_note(world, crowd):
     await set_cordon(client, "node-2", True)
     await client.patch("nodes", "node-3", {"spec": {"taints": [{"key": "gpu", "effect": "NoSchedule"}]}})
     assert (await client.why("Deployment", "web", "default")).code == ""
+
+
+@pytest.mark.parametrize(
+    ("others", "is_stopped", "evicted"), [([], False, 0), (["node-2"], False, 1), (["node-2"], True, 0)]
+)
+async def test_a_kept_container_is_evicted_only_if_it_can_run_elsewhere(others, is_stopped, evicted):
+    annotations = {stopping.REQUEST: '{"serial": 1, "stop": true}'} if is_stopped else {}
+    taking = {"type": "PodReadyToStartContainers", "status": "True", "reason": stopping.TAKES_REQUESTS}
+    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+    objects = {
+        Pod: [{"metadata": {"name": "web", "annotations": annotations}, "status": {"conditions": [taking]}}],
+        Node: [{"metadata": {"name": name}, "status": ready} for name in ("node-1", *others)],
+    }
+    client = AsyncMock(list=AsyncMock(side_effect=lambda kind, *_, **__: list(map(kind.from_dict, objects[kind]))))
+    assert len(await effects.pods_to_evict(client, "node-1")) == evicted

@@ -9,10 +9,11 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.simulation import Simulation, simulate
-from steersman.types import Pod
+from steersman.types import Node, Pod
 from steersman_cli.commands.admin.drain import partition_pods, remove_pod
 from steersman_cli.commands.admin.reboots import marks
 from steersman_cli.commands.admin.reboots.workloads import Workload, read_workloads, scheduling_problem
+from steersman_common.pods import stopping
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,9 +55,23 @@ class Effects:
 
 async def pods_to_evict(client: AsyncClient, node: str) -> list[Pod]:
     """Return the pods that a drain evicts, except finished ones. A reboot does not harm those, and they have logs."""
-    pods = await client.list(Pod, "", fields=f"spec.nodeName={node}")
-    to_evict, _, _, _ = partition_pods([pod for pod in pods if not pod.finished])
+    to_evict, _ = await _partition(client, node)
     return to_evict
+
+
+async def _partition(client: AsyncClient, node: str) -> tuple[list[Pod], list[Pod]]:
+    """Return the pods to evict, and those that stay because an eviction would only delete their containers' files."""
+    pods = await client.list(Pod, "", fields=f"spec.nodeName={node}")
+    evictable, _, _, _ = partition_pods([pod for pod in pods if not pod.finished])
+    others = [other for other in await client.list(Node) if other.name != node]
+    can_move = any(other.ready and not other.spec.unschedulable for other in others)
+    to_evict: list[Pod] = []
+    staying: list[Pod] = []
+    for pod in evictable:
+        is_kept = stopping.takes_requests(pod) and not pod.deleting
+        stays = is_kept and (stopping.is_stopped(pod) or (not can_move and pod.spec.restart_policy == "Always"))
+        (staying if stays else to_evict).append(pod)
+    return to_evict, staying
 
 
 def temporary_data(pod: Pod) -> list[str]:
@@ -80,8 +95,9 @@ def losses(pods: Iterable[Pod]) -> Effects:
 async def predict(client: AsyncClient, node: Document, nodes: Sequence[Document]) -> Effects:
     """Predict a node's turn. Raises ApiError."""
     name = node["metadata"]["name"]
-    pods = await pods_to_evict(client, name)
+    pods, staying = await _partition(client, name)
     effects = losses(pods)
+    effects.outages += [f"pod {pod.key} is down until {name} is back" for pod in staying if pod.ready]
     if not pods:
         return effects
     async with simulate(client) as copy:
