@@ -36,6 +36,13 @@ CHECKS: Final = {
         Status.WARNING,
         serves="0.9.0",
     ),
+    "compose-stopped": Loss(
+        compose.stopped_services,
+        "start these services with `steer compose start`, or run these commands, which delete their containers' logs "
+        "and their files outside volumes. The older version would start them",
+        Status.ERROR,
+        serves="0.9.0",
+    ),
     "container-options": Loss(
         compose.container_options,
         "remove these keys from the Compose files, and run `steer compose up`. The older version does not start a "

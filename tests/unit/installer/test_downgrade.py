@@ -23,6 +23,7 @@ from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_common.network.virtualaddresses import ADDRESS_OF
 from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, ContainerOptions, encoded
+from steersman_common.pods.stopping import STOPPED_WORKLOAD
 from steersman_common.settings import spelled_out
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
@@ -175,3 +176,18 @@ async def test_a_rollback_is_stopped_by_a_pod_that_the_older_agent_would_not_sta
     report = await downgrade.examine(client, ["container-options"], [])
     assert report.errors == ["container-options"]
     assert report.findings[0].objects == ["Pod shop/vault has dns"]
+
+
+async def test_a_rollback_is_stopped_by_a_service_that_the_older_version_would_start():
+    def workloads(kind):
+        marks = {"stopped": {STOPPED_WORKLOAD: "true"}, "running": {}}
+        metadata = [{"name": name, "namespace": "shop", "annotations": marks[name]} for name in marks]
+        return [kind.from_dict({"metadata": each, "spec": {"replicas": 1}}) for each in metadata]
+
+    report = await downgrade.examine(AsyncMock(list=AsyncMock(side_effect=workloads)), ["compose-stopped"], [])
+    assert report.errors == ["compose-stopped"]
+    assert report.findings[0].objects == [
+        "steer -n shop scale deployment/stopped --replicas 0",
+        "steer -n shop delete daemonset/stopped",
+        "steer -n shop delete job/stopped",
+    ]
