@@ -26,14 +26,14 @@ RECENT_JOBS: Final = 3  # of a CronJob. A Job that has just started says nothing
 def of_job(job: Job, cluster: Cluster) -> Health:
     if job.status.holds("Complete"):
         return fine(Reason.COMPLETED)
+    if stopping.is_workload_stopped(job.metadata.annotations):  # even if an eviction has failed it since
+        return fine(Reason.STOPPED, "it is stopped")
     if failed := failure_of(job):
         if _is_superseded(job, cluster):
             return fine(Reason.COMPLETED, "it has failed, but a later Job of its CronJob has succeeded")
         return wrong(Reason.FAILED, failed.message or failed.reason)
     if job.spec.suspend or job.spec.parallelism == 0:
         return fine(Reason.STOPPED, "it is suspended" if job.spec.suspend else "its parallelism is 0")
-    if stopping.is_workload_stopped(job.metadata.annotations):
-        return fine(Reason.STOPPED, "it is stopped")
     pods, attempts = own_pods(job, (job,), cluster)
     results = [of_pod(pod, cluster) for pod in pods]
     if len(pods) < (job.spec.parallelism or 1):

@@ -14,6 +14,7 @@ from control.insight.health.relations import endpoints, selected_pods
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, worst, wrong
 from control.insight.health.workloads import of_daemon_set, of_replicated
 from control.insight.ref import Ref
+from steersman_common.pods import stopping
 from steersman.document import Document
 from steersman.selectors import from_labels
 from steersman.types import CronJob, DaemonSet, Deployment, EndpointSlice, Job, Pod, Service, StatefulSet
@@ -110,6 +111,8 @@ def _of_endpoints(service: Service, ports: Sequence[ServicePort], cluster: Clust
                 message=f"{workload.KIND} {workload.name} is asleep until there is load", origin=origin
             )
         return _without_backends(health._replace(origin=origin), f"{workload.KIND} {workload.name} has no pods")
+    if stopping.is_workload_stopped(service.metadata.annotations):
+        return fine(Reason.STOPPED, "its containers were removed")
     selected = cluster.objects.list(Pod, service.namespace, from_labels(service.spec.selector))
     if any(pod.status.phase == "Succeeded" for pod in selected) or _is_for_jobs(service, cluster):
         return fine(Reason.STOPPED, "its pods run only until they have completed")

@@ -53,7 +53,7 @@ def test_a_container_that_writes_to_a_bind_mount_stops_before_its_successor_star
             eventually(
                 lambda version=version: log.exists() and log.read_text().count("start") == version, "it has started"
             )
-        assert "db: unlike with Docker, stopping deleted the logs" in lab.run(*compose, "restart").stderr
+        lab.steer(*compose, "restart")
         eventually(lambda: log.read_text().count("start") == 3, "it has restarted")
         assert log.read_text().split() == ["start", "stop", "start", "stop", "start"]
     finally:

@@ -7,6 +7,7 @@ import random
 import pytest
 
 from steersman.types import EndpointSlice, Node
+from steersman_common.pods.stopping import STOPPED_WORKLOAD
 from tests.sim.controllers.conftest import bring_back, service
 from tests.sim.controllers.silences import SELECTOR, UNREACHABLE, start, undeleted, web
 
@@ -212,3 +213,25 @@ async def test_no_sequence_of_short_silences_leaves_fewer_running_pods_than_desi
             await world.advance(rng.randint(2, 28), step=2)
         await bring_back(world, "node-1", "node-2", "node-3")
         assert len(world.pods()) == len(world.ready()) == replicas
+
+
+async def test_the_only_node_keeps_its_pod_through_a_reboot_of_ten_minutes(world):
+    await world.nodes.add("node-1")
+    await world.apply(MAY_RUN_TWICE["Compose"])
+    await world.fixpoint()
+    (original,) = world.ready()
+    world.nodes.alive.clear()
+    await world.advance(600, step=10)
+    await bring_back(world, "node-1")
+    await world.advance(20, step=2)
+    assert undeleted(world) == {original.uid}
+
+
+@pytest.mark.parametrize("name", ["Compose", "Job", "DaemonSet"])
+async def test_a_stopped_workload_gets_no_pod_until_it_is_started(world, name):
+    document = (MAY_RUN_TWICE | MAY_NOT_RUN_TWICE).get(name) or workload("apps/v1", name, selector=SELECTOR)
+    await start(world, document | {"metadata": document["metadata"] | {"annotations": {STOPPED_WORKLOAD: "true"}}})
+    assert not world.pods()
+    await world.client.patch(document["kind"], "web", {"metadata": {"annotations": {STOPPED_WORKLOAD: None}}})
+    await world.fixpoint()
+    assert world.ready()

@@ -33,6 +33,7 @@ from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._stopping import Stopper, waves
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods import composereleases
+from steersman_common.pods.stopping import STOPPED_WORKLOAD
 from steersman_common.text.shell import shell_command
 
 MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
@@ -124,6 +125,11 @@ class Remover(Stopper):
         The services keep their addresses, ports and hosts for their next containers.
         """
         known = await self.claims()
+        names = {_states.service_of(service.workload) for service in services}
+        for document in await self.objects("services"):
+            if _ownership.service_of(document) in names:  # a Service without a workload would count as a fault
+                mark = {"metadata": {"annotations": {STOPPED_WORKLOAD: "true"}}}
+                await self._client.patch("services", document["metadata"]["name"], mark, self._namespace)
         await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in services))
         in_use = _used_claims(service.workload for service in (await self.services()).values())
         released = (_used_claims(service.workload for service in services) - in_use) & known.existing.keys()

@@ -93,8 +93,8 @@ class Container:
     @property
     def starts_in_place(self) -> bool:
         """Whether the container can be started again, with its files, instead of being replaced."""
-        has_run = bool(self.status.container_id)
-        return has_run and not self.pod.finished and bool(stopping.takes_requests(self.pod))
+        may_have_files = bool(self.status.container_id) or self.has_stop_request
+        return may_have_files and not self.pod.finished and bool(stopping.takes_requests(self.pod))
 
     @property
     def exit_code(self) -> int | None:

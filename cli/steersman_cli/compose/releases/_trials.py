@@ -36,10 +36,10 @@ class Trial:
 
     @classmethod
     def of(cls, name: str, monitor_s: float, old: Service | None) -> Trial:
-        containers = (
-            [each for each in old.containers if each.state != "exited"] if old else []
-        )  # a start resets the count
-        return cls(name, monitor_s, {container.pod.uid: container.status.restart_count for container in containers})
+        containers = old.containers if old else ()
+        # The start of an exited container resets its count.
+        restarts = {each.pod.uid: each.status.restart_count for each in containers if each.state != "exited"}
+        return cls(name, monitor_s, restarts)
 
     def observe(self, existing: Mapping[str, Service]) -> None:
         """Take note of the service's containers. Raises StartError if one has restarted."""

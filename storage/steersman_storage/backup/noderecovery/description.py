@@ -9,6 +9,7 @@ from steersman.types import Pod
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.nodes.recovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
+from steersman_common.pods import stopping
 from steersman_storage.backup.noderecovery.plans import GroupPlan, Recovery, volume_of
 from steersman_storage.backup.noderecovery.survey import Claim, Loss, marker_of
 from steersman_storage.volumes.companions import claims_of
@@ -95,6 +96,7 @@ def _expected_pods(pods: Sequence[Document], affected: Sequence[Document], owner
         is_current = "uid" in pod["metadata"] and "deletionTimestamp" not in pod["metadata"]
         return controller_of(pod).get("uid") == owner["uid"] and (is_current or owner["kind"] == "StatefulSet")
 
-    returning = {pod["metadata"]["name"] for pod in affected if is_owned(pod)}
+    wanted = [pod for pod in affected if not stopping.is_stopped(Pod.from_dict(pod))]
+    returning = {pod["metadata"]["name"] for pod in wanted if is_owned(pod)}
     ready = {pod["metadata"]["name"] for pod in pods if is_owned(pod) and Pod.from_dict(pod).ready}
     return len(returning | ready) if returning else 0

@@ -19,6 +19,7 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman.v1 import streams_pb2
+from steersman_common.pods import stopping
 from steersman_common.text.durations import parse_duration
 from steersman_storage.backup.repository.restic import BackupError
 
@@ -141,7 +142,8 @@ class Hooks:
     def __init__(self, client: AsyncClient, pods: Sequence[Pod], budget: Budget) -> None:
         self._budget = budget
         self._client = client
-        self._hooks = [(hook_of(pod, PRE), hook_of(pod, POST)) for pod in pods if pod.status.phase == "Running"]
+        running = [pod for pod in pods if pod.status.phase == "Running" and not stopping.is_stopped(pod)]
+        self._hooks = [(hook_of(pod, PRE), hook_of(pod, POST)) for pod in running]
         self._due: list[Hook] = []
         self.warnings: list[str] = []
         self.errors: list[str] = []

@@ -40,6 +40,11 @@ async def stop_services(
     return sorted(stopped)
 
 
+def _selected(invocation: Invocation, services: tuple[str, ...]) -> set[str]:
+    """A job without a schedule is inactive, but it may have run as another job's dependency."""
+    return {*invocation.select(services), *(() if services else invocation.project.manual_jobs)}
+
+
 async def refuse_data_loss(client: AsyncClient, services: Mapping[str, Service]) -> None:
     if risks := await _unsaved.at_risk(client, services):
         raise click.ClickException(_unsaved.refusal(services, risks, "Stopping"))
@@ -63,7 +68,7 @@ def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None,
     Examples:
       steer compose stop web
     """
-    selected = invocation.select(services)
+    selected = _selected(invocation, services)
     with invocation.locked("stop", force=True):
         stopped = invocation.run(
             lambda client: stop_services(invocation, client, selected, timeout, discard_data=discard_data)
@@ -90,7 +95,7 @@ def down(
       steer compose down
       steer compose down --volumes --remove-orphans
     """
-    selected, project = set(invocation.select(services)), invocation.project
+    selected, project = _selected(invocation, services), invocation.project
     selected |= {name for name in project.services if selected.intersection(project.with_dependencies([name]))}
 
     async def work(client: AsyncClient) -> bool:

@@ -255,14 +255,14 @@ def _of_load(view: View, pod: Pod, container: Container, workload: str, load: Co
         yield hazard("leaks process IDs", cause, "start the program through an init process such as tini")
     writes = view.current_writes(*graph.key(view, "Pod", pod.namespace, pod.name)) if container.readiness_probe else ()
     states = [
-        (status.ready, status.restart_count)
+        (status.ready, (status.container_id, status.restart_count))
         for write in writes[:MAX_WRITES]
         if (view.now - write.time).total_seconds() < FLAP_WINDOW_S
         for status in Pod.decode(write.kv.value).status.container_statuses
         if status.name == container.name and status.state.running is not None
     ]
     # Count changes from ready to unready without a restart. The states are newest first.
-    flaps = sum(not ready and before == (True, restarts) for (ready, restarts), before in pairwise(states))
+    flaps = sum(not ready and before == (True, run) for (ready, run), before in pairwise(states))
     if flaps >= FLAPS:
         cause = Cause(
             "flapping-readiness",

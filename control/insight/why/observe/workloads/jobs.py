@@ -65,6 +65,9 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
     if status.holds("Complete"):
         yield Explanation(grade=Grade.FINE, state=f"completed {view.age(status.completion_time)} ago")
         return
+    if stopping.is_workload_stopped(job.metadata.annotations):
+        yield pods.stopped()
+        return
     job_pods = view.list(Pod, job.namespace, from_label_selector(job.spec.selector))
     problem = pods.worst_of_unready(view, _suspects(job_pods))
     if failed := failure_of(job):
@@ -80,9 +83,6 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         return
     if job.spec.suspend:
         yield _suspended(job, "is not running")
-        return
-    if stopping.is_workload_stopped(job.metadata.annotations):
-        yield pods.stopped()
         return
     if job.spec.parallelism == 0:
         cause = Cause("parallelism-zero", "its parallelism is 0")

@@ -2,8 +2,9 @@ file <<END
 services:
   web:
     <<: *app
-    command: sh -c 'trap "echo hup >>/tmp/signals" HUP; trap "exit 5" TERM; touch /tmp/signals; while :; do sleep 1 & wait; done'
+    command: sh -c 'trap "echo hup >>/tmp/signals" HUP; trap "exit 5" TERM; touch /tmp/signals /scratch/ready; while :; do sleep 1 & wait; done'
     restart: always
+    tmpfs: [/scratch]
     pre_stop: [{command: touch /tmp/hook}]
     volumes: [/anonymous, "named:/named"]
   other: {<<: *app, restart: always}
@@ -17,7 +18,7 @@ refused kill -s NONSENSE web
 status kill web; eventually has_status web exited; services running
 status kill web
 status start web; marked web; inside web 'test -e /tmp/hook || echo no hook has run'
-eventually inside web 'grep -q "SigCgt:.*4001" /proc/1/status'
+eventually inside web 'ls /scratch/ready'
 status kill -s TERM web; eventually has_status web exited
 status start web; inside web 'touch /anonymous/file /named/file'
 status rm --force; marked web other
