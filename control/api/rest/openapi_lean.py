@@ -76,7 +76,7 @@ class _Schemas:
             self.lean[name] = self._reduced(self._full[name])
 
     def _reduced(self, schema: Document) -> Document:
-        lean = {key: schema[key] for key in (_KIND, *_MERGE_RULES) if key in schema}
+        lean: Document = {key: schema[key] for key in (_KIND, *_MERGE_RULES) if key in schema}
         if name := _referred(schema):
             self.add(name)
             lean["$ref"] = _REFERENCE + name
