@@ -181,7 +181,7 @@ class Streams:
         self._context.require(target.caller, verb, target.resource, target.namespace, target.name, target.subresource)
 
 
-def _stream_flags(query: Mapping[str, str]) -> dict[str, bool]:
+def _stream_flags(query: Mapping[str, str]) -> dict[str, Any]:
     return {name: bool(flag(query, name)) for name in ("stdin", "stdout", "stderr", "tty")}
 
 
