@@ -90,9 +90,9 @@ class BindMounts:
     def _add_directory(self, use: Use, directory: Directory) -> None:
         origin = directory.origin
         if origin is None and directory.existing is None:
-            _add_host_path(self._pod, use, {"path": use.source.as_posix()})  # for `convert`, which only warns
+            _add_host_path(self._pod, use, {"path": use.path})  # for `convert`, which only warns
             if self._site.nodes is not None:
-                self._lack_node(use.source.as_posix())
+                self._lack_node(use.path)
             else:
                 self._pod.obstacles.append(
                     f"{use.source} needs a PersistentVolume on its node: {_binds.ONLY_ADMINISTRATORS}"
@@ -102,9 +102,9 @@ class BindMounts:
         self._add_claim(claim, use.mount["target"], use.source.relative_to(directory.path), use.mount)
         if isinstance(origin, InPlace):
             self._require(use.definition, origin.path, origin.node)
-        is_here = isinstance(origin, InPlace) and (origin.node, origin.path) == (self._site.node, str(directory.path))
+        is_here = isinstance(origin, InPlace) and self._sources.is_here(directory.path, origin.path, origin.node)
         if is_here or (isinstance(origin, LocalDirectory) and directory.existing is None and not use.creates):
-            self._pod.sources[use.source.as_posix()] = use.creates
+            self._pod.sources[use.path] = use.creates
         if not is_here and (difference := self._difference(directory, claim)):
             self._notes.change(difference, "volumes")
         for inner in self._sources.inside(use.source):
@@ -143,9 +143,7 @@ class BindMounts:
             use.mount["target"],
             **_read_only_options(use.mount),
         )
-        is_here = (
-            self._site.node is not None and path.path == use.source.as_posix() and path.node in (None, self._site.node)
-        )
+        is_here = self._sources.is_here(use.source, path.path, path.node or self._site.node)
         if is_here and _nodechoice.allows(self._site, use.definition, self._site.node or ""):
             self._pod.sources[path.path] = use.creates
         elif is_of_project:

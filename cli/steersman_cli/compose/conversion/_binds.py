@@ -22,7 +22,7 @@ OF_IMAGE: Final = "compose.steersman.io/image-volume"
 # Annotation of a Deployment whose bind mounts and anonymous volumes keep their data in claims. A Deployment without it
 # comes from an earlier version, which kept that data in the container.
 DATA_IN_CLAIMS: Final = "compose.steersman.io/data-in-claims"
-ONLY_ADMINISTRATORS: Final = "let an administrator run the first `up`, or use a named volume"
+ONLY_ADMINISTRATORS: Final = "let an administrator run `steer compose up` once, or use a named volume"
 _PLACEHOLDERS: Final = frozenset((".gitkeep", ".gitignore", ".keep"))
 
 

@@ -27,10 +27,9 @@ from typing import Final, NamedTuple
 from steersman.document import Document
 from steersman_cli.compose.conversion import _binds, _copies, _nodechoice
 from steersman_cli.compose.conversion._claims import Claims, project_of
+from steersman_cli.compose.conversion._tree import Tree
 from steersman_cli.compose.conversion.origins import Current, InPlace, LocalDirectory, Site
 
-# Every node has these paths, so they tie a service to none.
-_SYSTEM: Final = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/lib/docker", "/var/log", "/var/run")
 _CHANGING: Final = ("/dev", "/proc", "/sys", "/var/log")  # a copy of their files would be out of date at once
 
 
@@ -40,11 +39,13 @@ class Use(NamedTuple):
     service: str
     definition: Document
     mount: Document
+    source: Path  # canonical
     is_per_node: bool
 
     @property
-    def source(self) -> Path:
-        return Path(os.path.normpath(self.mount["source"]))
+    def path(self) -> str:
+        """The source as Docker would mount it. A link in it may lead to another release of the project later."""
+        return Path(os.path.normpath(self.mount["source"])).as_posix()
 
     @property
     def is_writable(self) -> bool:
@@ -86,16 +87,14 @@ class Sources:
 
     Args:
         uses: those of all profiles, so that enabling one moves no data.
-        directory: the project's directory.
         current: what the project's workloads mount, by service.
     """
 
     def __init__(
-        self, uses: Sequence[Use], site: Site, directory: Path, known: Claims, current: Mapping[str, Current]
+        self, uses: Sequence[Use], site: Site, tree: Tree, known: Claims, current: Mapping[str, Current]
     ) -> None:
         self._site = site
-        self._directory = directory
-        self._root = _work_tree(self._directory)
+        self._tree = tree
         self._current = current
         existing = list(self._existing(known))
         self._stored = [each.path for each in existing if not isinstance(each.origin, InPlace)]
@@ -111,10 +110,8 @@ class Sources:
                 self.directories[source] = self._new(source, [use for use in homeless if self._has(source, use.source)])
 
     def in_project(self, source: Path) -> bool:
-        """Whether a path is one of the project's files. A project in / does not own the system's paths."""
-        systems = [system for system in _SYSTEM if source.is_relative_to(system)]
-        is_system = source == source.parent or any(not self._root.is_relative_to(system) for system in systems)
-        return source.is_relative_to(self._root) and not is_system
+        """Whether a source is one of the project's files."""
+        return self._tree.has(source)
 
     def is_small_file(self, use: Use) -> bool:
         """Whether a mount gets the copy of a file."""
@@ -125,6 +122,11 @@ class Sources:
         """Return the directory whose claim serves a mount."""
         return self._containing(use.source) if self._may_have_claim(use) else None
 
+    def is_here(self, source: Path, path: str, node: str | None) -> bool:
+        """Whether a path of a node is this machine's `source`."""
+        is_node = self._site.node is not None and node == self._site.node
+        return is_node and os.path.realpath(path) == os.path.realpath(source)
+
     def inside(self, source: Path) -> list[Directory]:
         """Return the directories with claims that are below a source."""
         return [each for path, each in sorted(self.directories.items()) if path != source and self._has(source, path)]
@@ -134,40 +136,33 @@ class Sources:
         if kept := self._kept_path(use):
             return kept
         if not self.in_project(use.source):
-            return NodePath(use.source.as_posix(), ties=not self._is_system(use.source))
-        return NodePath(use.source.as_posix(), ties=True, node=self._site.node) if self._site.node else None
+            return NodePath(use.path, ties=not self._tree.is_system(use.source))
+        return NodePath(use.path, ties=True, node=self._site.node) if self._site.node else None
 
     def volume_of(self, source: Path) -> str:
         """Return the name of a pod's volume for a hostPath. By it, another checkout recognizes the project's files."""
-        return f"path-{_binds.digest(self._portable(source))}"
-
-    def _is_system(self, source: Path) -> bool:
-        return not self.in_project(source) and (source == source.parent or any(map(source.is_relative_to, _SYSTEM)))
-
-    def _portable(self, source: Path) -> str:
-        """Return a source in a form that is the same in every checkout of the project."""
-        return os.path.relpath(source, self._directory) if self.in_project(source) else source.as_posix()
+        return f"path-{_binds.digest(self._tree.portable(source))}"
 
     def _mounted_path(self, use: Use) -> NodePath | None:
         """Return the hostPath that a mount has in its service's workload, if its data must stay there."""
         current = self._current.get(use.service)
         old = current.mounts.get(use.mount["target"]) if current else None
-        if current is None or old is None or self._is_system(use.source):
+        if current is None or old is None or self._tree.is_system(use.source):
             return None
         if self._is_adoptable(use, old.path, current.node):
             return None
-        is_same, has_data = Path(old.path) == use.source, old.is_writable
+        is_same, has_data = self._tree.canonical(old.path) == use.source, old.is_writable
         if self.in_project(use.source):  # the workload may come from another checkout
             is_same = is_same or old.volume == self.volume_of(use.source)
             if current.directory is not None:
-                is_same = is_same or old.path == posixpath.normpath(f"{current.directory}/{self._portable(use.source)}")
+                in_checkout = posixpath.join(current.directory, self._tree.portable(use.source))
+                is_same = is_same or old.path == posixpath.normpath(in_checkout)
             has_data = has_data or (self._site.node is None and not _copies.is_small_file(use.source))
         return NodePath(old.path, ties=True, node=current.node) if is_same and has_data else None
 
     def _is_adoptable(self, use: Use, path: str, node: str | None) -> bool:
         """Whether a claim in place would be the very directory that a hostPath is. Backups then include it."""
-        is_here = self._site.node is not None and (node, path) == (self._site.node, use.source.as_posix())
-        if not is_here or use.is_per_node or not os.path.isdir(path):  # noqa: PTH112 - it never raises
+        if use.is_per_node or not self.is_here(use.source, path, node) or not _may_be_directory(use.source):
             return False
         return not any(self._has(stored, use.source) for stored in self._stored)
 
@@ -182,15 +177,12 @@ class Sources:
         return None
 
     def _may_have_claim(self, use: Use) -> bool:
-        is_directory = os.path.isdir(use.source) or not os.path.exists(use.source)  # noqa: PTH110, PTH112 - never raise
-        if not is_directory or use.is_per_node:
-            return False
-        return self._kept_path(use) is None
+        return not use.is_per_node and _may_be_directory(use.source) and self._kept_path(use) is None
 
     def _needs_claim(self, use: Use) -> bool:
         if self.in_project(use.source):
             return use.is_writable or self._site.node is not None
-        return use.is_writable and not self._is_system(use.source)
+        return use.is_writable and not self._tree.is_system(use.source)
 
     def _has(self, outer: Path, inner: Path) -> bool:
         """Whether a subPath of `outer` can serve `inner`. A node does not follow a link out of a volume."""
@@ -210,7 +202,7 @@ class Sources:
             # Each project has its own ./data, but projects in one namespace share an absolute path.
             if portable is None or (project_of(claim) != known.project and not Path(portable).anchor):
                 continue
-            path = Path(os.path.normpath(self._directory / portable))
+            path = self._tree.canonical(portable)
             origin: InPlace | LocalDirectory | None = None
             if place := _binds.place_of(claim):
                 origin = None if name in known.relocated else place
@@ -228,18 +220,15 @@ class Sources:
         """`uses` are the mounts that the new claim serves."""
         node = self._site.node
         if not self.in_project(source):
-            nodes = (
-                self._current[use.service].node_of([use.source.as_posix()])
-                for use in uses
-                if use.service in self._current
-            )
+            nodes = (self._current[use.service].node_of([use.path]) for use in uses if use.service in self._current)
             node = _nodechoice.choose(self._site, (use.definition for use in uses), next(filter(None, nodes), None))
         elif node is None:
-            return Directory(source, self._portable(source), LocalDirectory(source))
-        creates = all(use.creates for use in uses if use.source == source)
-        return Directory(source, self._portable(source), InPlace(node, source.as_posix(), creates) if node else None)
+            return Directory(source, self._tree.portable(source), LocalDirectory(source))
+        whole = [use for use in uses if use.source == source]
+        origin = InPlace(node, whole[0].path, all(use.creates for use in whole)) if node else None
+        return Directory(source, self._tree.portable(source), origin)
 
 
-def _work_tree(directory: Path) -> Path:
-    """Return the Git work tree that has a directory, or else the directory."""
-    return next((path for path in (directory, *directory.parents) if os.path.lexists(path / ".git")), directory)
+def _may_be_directory(path: Path) -> bool:
+    """A path that is missing, or that this user cannot see, counts as a directory."""
+    return os.path.isdir(path) or not os.path.exists(path)  # noqa: PTH110, PTH112 - these never raise

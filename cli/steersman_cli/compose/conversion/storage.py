@@ -23,6 +23,7 @@ from steersman_cli.compose.conversion import (
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion._podstorage import PodStorage
 from steersman_cli.compose.conversion._sources import Directory, Sources, Use
+from steersman_cli.compose.conversion._tree import Tree
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_cli.compose.conversion.origins import Current, InPlace, NamedVolume, Origin, Site
 from steersman_cli.compose.conversion.scheduling import replicas
@@ -60,6 +61,7 @@ class Storage:
         self._added_claims: set[str] = set()
         self._project = project.document
         self._services = project.all_services
+        self._tree = Tree(project)
         self._labelled = labelled
         self._site = site
         self._current = current
@@ -75,11 +77,11 @@ class Storage:
                 if mount["type"] == "tmpfs" and _containers_with(self._project, key) > 1:
                     self.notes[-1].change("each container gets a tmpfs of its own", "driver_opts", unsafe=True)
         uses = [] if site.is_lab else list(self._uses())
-        self._sources = Sources(uses, site, _binds.directory_of(project), known, current)
+        self._sources = Sources(uses, site, self._tree, known, current)
 
     def _use(self, name: str, owner: str, mount: Document) -> Use:
         is_per_node = any(_nodechoice.is_global(self._services[each]) for each in (name, owner))
-        return Use(name, self._services[name], mount, is_per_node)
+        return Use(name, self._services[name], mount, self._tree.canonical(mount["source"]), is_per_node)
 
     def _uses(self) -> Iterator[Use]:
         for name, service in self._services.items():

@@ -125,6 +125,16 @@ def test_the_project_is_its_git_work_tree(shop):
     assert claims_of(conversion)[0]["metadata"]["annotations"][_binds.BIND_SOURCE] == "../data"
 
 
+def test_a_project_that_is_entered_through_a_link_is_the_same_project(shop):
+    link = shop.parent / "current"
+    link.symlink_to(shop)
+    assert kind_of(converted(shop, {"app": [bind(link / "data")]})) is LocalDirectory
+    first = converted(shop, {"app": [bind(link / "data")]}, node="a")
+    assert list(first.origins.values()) == [InPlace("a", str(link / "data"))]
+    second = converted(shop, {"app": [bind(shop / "data")]}, node="a", after=first)
+    assert (second.documents, second.findings) == (first.documents, ())
+
+
 def test_a_file_that_cannot_be_copied_is_a_host_path_on_a_node_and_refused_elsewhere(shop):
     (shop / "geo.db").write_bytes(bytes(2**20 + 1))
     services = {"app": [bind(shop / "geo.db", read_only=True)]}

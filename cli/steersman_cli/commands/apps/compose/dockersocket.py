@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Iterable
-from pathlib import Path
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _bindmounts, _binds
+from steersman_cli.compose.conversion import _bindmounts
+from steersman_cli.compose.conversion._tree import Tree
 from steersman_cli.compose.conversion.notes import Finding
 from steersman_cli.compose.loading.project import Project
 
@@ -20,21 +19,21 @@ def remedy(project: Project, findings: Iterable[Finding]) -> list[str]:
     """
     if not any(finding.reason == _bindmounts.NO_DOCKER for finding in findings):
         return []
-    directory = _binds.directory_of(project)
+    tree = Tree(project)
     lines = []
     for name, service in project.all_services.items():
         mounts = service.get("volumes") or ()
         others = [mount for mount in mounts if not _bindmounts.is_docker_socket(mount)]
         if len(others) < len(mounts):
             lines += [f"  {json.dumps(name)}:", f"    volumes: {'!override' if others else '!reset []'}"]
-            lines += [f"      - {_entry(mount, directory)}" for mount in others]
+            lines += [f"      - {_entry(mount, tree)}" for mount in others]
     return [f"To run without docker.sock, add this to {_override_file(project)}:", "services:", *lines]
 
 
-def _entry(mount: Document, directory: Path) -> str:
+def _entry(mount: Document, tree: Tree) -> str:
     """Return a mount as YAML, with a path of the project as in the file."""
-    if mount["type"] == "bind" and Path(mount["source"]).is_relative_to(directory):
-        mount = mount | {"source": f"./{os.path.relpath(mount['source'], directory)}"}
+    if mount["type"] == "bind" and tree.has(source := tree.canonical(mount["source"])):
+        mount = mount | {"source": f"./{tree.portable(source)}"}
     return json.dumps(mount, ensure_ascii=False).replace("$", "$$")
 
 
