@@ -29,6 +29,7 @@ from steersman_cli.compose.conversion import (
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
 from steersman_cli.compose.conversion._isolation import Labelled
 from steersman_cli.compose.conversion._podstorage import PodStorage
+from steersman_cli.compose.conversion._xports import Host
 from steersman_cli.compose.conversion.containers import container, seconds
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_cli.compose.loading.project import Project
@@ -86,7 +87,7 @@ class ServiceConverter:
     labelled: Labelled
     storage_objects: Sequence[Document]
     digests: Mapping[str, str]
-    hosts: Mapping[str, list[_hosts.Host]]
+    hosts: Mapping[str, list[Host]]
     allowed_sysctls: Collection[str]
     local: bool
 

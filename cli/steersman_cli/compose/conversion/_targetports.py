@@ -10,13 +10,14 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _binds, _hosts, _portnames, networking
+from steersman_cli.compose.conversion import _binds, _portnames, networking
+from steersman_cli.compose.conversion._xports import Host
 
 MAX_NAMED_PORTS: Final = 32  # more come from a range, which would only bloat the pod
 HOSTS_PORT: Final = "x-ports"
 
 
-def name_targets(service: str, parts: Iterable[Document], hosts: Sequence[_hosts.Host]) -> list[Document]:
+def name_targets(service: str, parts: Iterable[Document], hosts: Sequence[Host]) -> list[Document]:
     """Make a service's public Services target names, and return the container's ports with those names.
 
     A name says who connects, because that stays when the number changes. If all hosts lead to one port, they share
