@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from net.view import NodeEndpoint
@@ -17,6 +17,7 @@ from node.host.isolation import Sleep, in_thread
 from node.state.assignments import Assignments
 from steersman.clock import Clock
 from steersman.types import Service
+from steersman.types.core import LoadBalancerIngress
 from steersman_common.kubelet.admission import ports_of
 from steersman_common.network.ingressproxy import USER as ENVOY_USER
 from steersman_common.network.nodebalancer import condition_of, format_ports, port_name
@@ -24,6 +25,7 @@ from steersman_common.network.publishedports import is_published_ports
 
 log = logging.getLogger(__name__)
 
+LOCALHOST: Final = "127.0.0.1"
 CHECK_EVERY_S: Final = 2.0
 RESTART_GRACE_S: Final = 10.0  # a port stays with a program that was seen this recently, because it may be restarting
 
@@ -51,6 +53,8 @@ class NodeBalancers:
         self._sleep = sleep
         self._checked: frozenset[tuple[int, str]] = frozenset()
         self._last_seen: dict[str, float] = {}
+        self._used_on_localhost: frozenset[str] = frozenset()  # by any program that listens there
+        self._last_seen_on_localhost: dict[str, float] = {}
         self._checking = asyncio.Lock()
 
     async def endpoints(self) -> dict[str, frozenset[NodeEndpoint]]:
@@ -74,36 +78,54 @@ class NodeBalancers:
 
     def _endpoints_of(self, service: Service) -> frozenset[NodeEndpoint]:
         entries = service.status.load_balancer.ingress
-        own_entries = [entry for entry in entries if entry.ip in self.addresses]
-        # As with Docker, a container reaches every published port at its own host's address, such as `host-gateway`.
-        inside_only = not own_entries and is_published_ports(service) and not service.spec.load_balancer_source_ranges
-        return frozenset(
-            NodeEndpoint(address, port.protocol, port.port, inside_only)
-            for entry in (entries if inside_only else own_entries)
-            for port in entry.ports
-            if port_name(port.port, port.protocol) not in self.ports_in_use
-            for address in self.addresses
-        )
+        own_ports = self._free_ports(entry for entry in entries if entry.ip in self.addresses)
+        endpoints = {NodeEndpoint(address, *port) for port in own_ports for address in self.addresses}
+        is_local = service.spec.external_traffic_policy == "Local"
+        if not (is_published_ports(service) and is_local) or service.spec.load_balancer_source_ranges:
+            return frozenset(endpoints)
+        # As with Docker, the host reaches a published port at localhost, and a container at its own host's address.
+        for protocol, number in own_ports:
+            if port_name(number, protocol) not in self._used_on_localhost:
+                endpoints.add(NodeEndpoint(LOCALHOST, protocol, number, inside_only=True))
+        for port in self._free_ports(entries) - own_ports:
+            endpoints.update(NodeEndpoint(address, *port, inside_only=True) for address in self.addresses)
+        return frozenset(endpoints)
+
+    def _free_ports(self, entries: Iterable[LoadBalancerIngress]) -> set[tuple[str, int]]:
+        """Return the protocol and number of each port in these entries that the host does not use."""
+        ports = (port for entry in entries for port in entry.ports)
+        return {
+            (port.protocol, port.port) for port in ports if port_name(port.port, port.protocol) not in self.ports_in_use
+        }
 
     async def _check(self) -> None:
         async with self._checking:
             requested = self._requested_ports()
-            used = requested & await self._used({number for number, _ in requested}) if requested else frozenset()
-            now = self._clock.monotonic()
-            self._last_seen = {name: seen for name, seen in self._last_seen.items() if now - seen < RESTART_GRACE_S}
-            self._last_seen |= {port_name(*port): now for port in used}
-            before, self.ports_in_use, self._checked = self.ports_in_use, frozenset(self._last_seen), requested
-        if added := self.ports_in_use - before:
+            numbers = {number for number, _ in requested}
+            listeners = await in_thread(lambda: sockets.read(numbers, owners=False)) if requested else []
+            on_localhost = {(each.port, each.protocol.upper()) for each in listeners if each.covers(LOCALHOST)}
+            before = self.ports_in_use, self._used_on_localhost
+            self.ports_in_use = self._recently_used(self._last_seen, requested & self._used(listeners))
+            self._used_on_localhost = self._recently_used(self._last_seen_on_localhost, requested & on_localhost)
+            self._checked = requested
+        if added := self.ports_in_use - before[0]:
             log.warning("not serving load balancer ports that are in use on this host: %s", format_ports(added))
-        if self.ports_in_use != before:
+        if (self.ports_in_use, self._used_on_localhost) != before:
             self._changed()
 
-    async def _used(self, numbers: Collection[int]) -> set[tuple[int, str]]:
+    def _recently_used(self, last_seen: dict[str, float], used: Iterable[tuple[int, str]]) -> frozenset[str]:
+        """Record the ports that are `used` now, and return them with those whose program may be restarting."""
+        now = self._clock.monotonic()
+        last_seen |= {port_name(*port): now for port in used}
+        for name in [name for name, seen in last_seen.items() if now - seen >= RESTART_GRACE_S]:
+            del last_seen[name]
+        return frozenset(last_seen)
+
+    def _used(self, listeners: Iterable[sockets.Listener]) -> set[tuple[int, str]]:
         """Return the ports that host programs and pods' host ports use.
 
         Envoy's ports are excluded, because the leader resolves conflicts between the proxies and Services.
         """
-        listeners = await in_thread(lambda: sockets.read(numbers, owners=False))
         return {
             (listener.port, listener.protocol.upper())
             for listener in listeners

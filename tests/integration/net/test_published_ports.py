@@ -29,14 +29,17 @@ async def test_outsiders_keep_their_address_and_containers_use_any_node(bare_wor
         spec = {"type": "LoadBalancer", "externalTrafficPolicy": "Local", "protocol": protocol}
         world.service("web", "10.96.0.7", 8080, [server], 80, **spec)
         for host in (home, other):
-            endpoint = NodeEndpoint(host.address, protocol, 8080, inside_only=host is other)
-            await host.network.sync(replace(world.view, node_endpoints={"default/web": frozenset([endpoint])}))
+            endpoints = {NodeEndpoint(host.address, protocol, 8080, inside_only=host is other)}
+            if host is home:
+                endpoints.add(NodeEndpoint("127.0.0.1", protocol, 8080, inside_only=True))
+            await host.network.sync(replace(world.view, node_endpoints={"default/web": frozenset(endpoints)}))
         async with answering(world, server.netns, 80, "web", kind):
             assert await world.in_netns(outsider.netns, ask, home.address, 8080) == ["web", outsider.address]
             with pytest.raises(ConnectionRefusedError):
                 await world.in_netns(outsider.netns, ask, other.address, 8080)
             for client in (server, neighbour, remote, home, other):
                 assert (await world.in_netns(client.netns, ask, home.address, 8080))[0] == "web"
+            assert (await world.in_netns(home.netns, ask, "127.0.0.1", 8080))[0] == "web"
             for client in (remote, other):
                 assert (await world.in_netns(client.netns, ask, other.address, 8080))[0] == "web"
     finally:

@@ -63,10 +63,24 @@ def test_the_rules_keep_source_ranges_and_leave_the_other_ports_to_the_host():
     assert ("balancers", OWN) not in rules.elements
 
 
-async def test_only_a_compose_port_of_another_node_is_served_for_this_nodes_containers():
+async def compose_endpoints(*ports: int, at: str) -> frozenset[NodeEndpoint]:
     assignments = Assignments()
     balancers = NodeBalancers([OWN], assignments, Mock(), Mock(**{"monotonic.return_value": 0.0}), Mock())
-    document = service(1, at="192.0.2.9").to_dict()
+    document = service(*ports, at=at, externalTrafficPolicy="Local").to_dict()
     document["metadata"]["labels"] = {"compose.steersman.io/project": "shop"}
     assignments.objects["Service"]["default/web"] = Service.from_dict(document)
-    assert await balancers.endpoints() == {"default/web": {NodeEndpoint(OWN, "TCP", 1, inside_only=True)}}
+    return (await balancers.endpoints())["default/web"]
+
+
+async def test_a_compose_port_of_another_node_is_served_only_for_this_nodes_containers():
+    assert await compose_endpoints(1, at="192.0.2.9") == {NodeEndpoint(OWN, "TCP", 1, inside_only=True)}
+
+
+async def test_a_compose_port_answers_on_localhost_unless_a_program_listens_there():
+    with socket.create_server(("127.0.0.1", 0)) as program:
+        used = program.getsockname()[1]
+        assert await compose_endpoints(1, used, at=OWN) == {
+            NodeEndpoint(OWN, "TCP", 1),
+            NodeEndpoint(OWN, "TCP", used),
+            NodeEndpoint("127.0.0.1", "TCP", 1, inside_only=True),
+        }
