@@ -176,7 +176,7 @@ def test_restore_replaces_a_missing_directory(project: Project, scope: str) -> N
             project.lab, project.lab.run("volume", "list").stderr, "volumes.inplace: steer backup restore --claim {}"
         )
     else:
-        project.restore("--keep-changes")
+        project.restore("--all", "--keep-changes")
     assert project.rows() == SAVED
 
 
