@@ -11,6 +11,7 @@ from steersman import quantity
 from steersman.document import Document
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_cli.compose.loading.project import ProjectError
+from steersman_common.volumes import failover
 from steersman_common.volumes.classes import class_name
 from steersman_common.volumes.local import UNLIMITED
 
@@ -58,8 +59,7 @@ def set_storage(claim: Document, volume: Document | None, existing: Document | N
     stated_size = _size_of(volume or {}, name)
     if storage_class and not stated_size:
         raise ProjectError(
-            f"the volume {name} has `driver: {storage_class}`, which names a storage class, and needs a size: add "
-            "`driver_opts: {size: 20Gi}`. Docker's volume plug-ins are not supported"
+            f"the volume {name} has `driver: {storage_class}`, which needs a size: add `driver_opts: {{size: 20Gi}}`"
         )
     size = stated_size or NOMINAL_SIZE
     if existing is not None and storage_class in (None, class_name(existing)):
@@ -89,9 +89,10 @@ def _size_of(volume: Document, name: str) -> str | None:
 def _class_of(volume: Document) -> str | None:
     """Return the storage class that a volume's driver names. None stands for the cluster's default class."""
     driver = str(volume.get("driver") or "local")
-    has_other_options = bool((volume.get("driver_opts") or {}).keys() - {"size"})
-    is_class = driver != "local" and _CLASS_NAME.fullmatch(driver) and not has_other_options
-    return driver if is_class else None
+    options = set(volume.get("driver_opts") or ())
+    if driver == "local" or not _CLASS_NAME.fullmatch(driver) or options - {"size"}:
+        return None
+    return driver if options or driver == failover.CLASS else None  # any other name without a size is a plug-in's
 
 
 def mount_of(volume: Document, notes: Notes, claim: str, existing: Collection[str]) -> Document | None:
@@ -99,7 +100,7 @@ def mount_of(volume: Document, notes: Notes, claim: str, existing: Collection[st
     if (volume.get("driver") or "local") != "local" and not _class_of(volume):
         reason = (
             "volume plug-ins are not supported, so the data is stored in an ordinary claim. A driver can name a storage "
-            "class, whose only option is size"
+            "class, with a size as its only option"
         )
         notes.leave_out(reason, "driver", unsafe=True)
         return None

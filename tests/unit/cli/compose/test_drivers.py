@@ -52,7 +52,8 @@ def test_claim_shrinks_only_with_another_class():
 
 
 @pytest.mark.parametrize(
-    "volume", [{"driver": "vieux/sshfs"}, {"driver": "rexray", "driver_opts": {"volumetype": "gp2"}}]
+    "volume",
+    [{"driver": "rclone"}, {"driver": "vieux/sshfs"}, {"driver": "rexray", "driver_opts": {"volumetype": "gp2"}}],
 )
 def test_plug_in_is_unsafe_to_ignore(volume):
     notes = Notes("data", section="volumes")
