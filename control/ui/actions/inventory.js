@@ -97,10 +97,10 @@ export function projectActions({ name, namespace }) {
   })
   return [
     action('Start', 'start', unordered),
-    action('Stop', 'stop', lost),
-    action('Restart', 'restart', `${lost} ${unordered}`),
+    action('Stop', 'stop', 'The containers keep their files and logs.'),
+    action('Restart', 'restart', unordered),
     {
-      ...action('Remove', 'down', `${lost} Named volumes are kept, and anonymous volumes are deleted. ${VOLUME_CAVEAT}`),
+      ...action('Remove', 'down', `${lost} Volumes are kept, but anonymous volumes are not used again. ${VOLUME_CAVEAT}`),
       dangerous: true,
       Form: ({ request, update }) =>
         html`<${Field} label=${`Type ${name} to confirm`} value=${request.typed} onChange=${(typed) => update({ typed })} />`,

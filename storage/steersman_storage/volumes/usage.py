@@ -12,6 +12,7 @@ from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_common.backups.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.notfound import ignoring
+from steersman_common.pods import stopping
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes import inplace
 from steersman_common.volumes.data import claim_users
@@ -41,6 +42,12 @@ async def _how_to_stop(client: AsyncClient, pod: Pod, claim: str) -> str:
     workload = document = pod.to_dict()
     if is_ephemeral_claim(await client.get(CLAIMS, claim, pod.namespace)):
         return "The claim is an ephemeral volume, which is deleted when the pod stops. Save its files with `steer cp`"
+    if stopping.is_stopped(pod):
+        delete = shell_command("steer delete pod {}", pod.name, namespace=pod.namespace)
+        return (
+            f"Its container is stopped, but still has the volume mounted. Run `{delete}`, which deletes the container's "
+            "log and its files outside volumes. The service stays stopped"
+        )
     with suppress(ApiError):
         for kinds in (("ReplicaSet", "StatefulSet"), ("Deployment",)):
             if (owner := controller_of(workload)).get("kind") in kinds:

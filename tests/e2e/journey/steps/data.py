@@ -9,6 +9,7 @@ from typing import Final
 from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.types import Node
+from steersman_common.pods.compose import COMPOSE_SERVICE
 from tests.e2e.journey.applications import CLAIMS
 from tests.e2e.journey.excuses import FAILOVER_S
 from tests.e2e.journey.opening import KEPT_BACKUPS
@@ -92,6 +93,7 @@ def restore(owner: Owner) -> None:
     compose = ("compose", "-f", str(owner.cluster.directory / "compose.yaml"))
     with owner.disrupting(Kind.STOPPED, NOTES.name):
         owner.steer(*compose, "stop", NOTES.name)
+        owner.steer("delete", "pods", "-n", NOTES.namespace, "-l", f"{COMPOSE_SERVICE}={NOTES.name}")
         expect_no_pod(owner, NOTES)
         backup = complete_backups(owner)[-1]
         owner.steer("backup", "restore", backup["id"], "--claim", CLAIMS[NOTES], "--overwrite")
