@@ -111,3 +111,35 @@ def test_finished_services_do_not_run_again_when_their_pods_are_deleted(project:
     project("restart", "failed")
     again = sorted([*codes, "seed", "retried", "failed"])
     eventually(lambda: runs() == again, "they have run again")
+
+
+def test_a_user_with_the_role_edit_stops_signals_and_removes_containers(project: Project, tmp_path: Path) -> None:
+    admin, kubeconfig = project.lab, tmp_path / "kubeconfig"
+    admin.steer("create", "namespace", project.name)
+    admin.steer("user", "add", project.name, "-n", project.name, "--role", "edit", "--file", str(kubeconfig))
+    user = Project(Lab(admin.topology, kubeconfig), tmp_path, project.name)
+    script = "trap 'echo hup' HUP; trap 'exit 143' TERM; echo run | tee -a /runs; while :; do sleep 1 & wait; done"
+    service = {"image": "busybox", "command": ["sh", "-c", script], "healthcheck": {"test": "test -e /runs"}}
+    user.write(web=service | {"restart": "always"}, job=service | {"restart": "no"})
+
+    def assert_no_fault() -> None:
+        assert not re.search("critical|warning", admin.steer("-n", project.name, "why"))
+
+    user("up", "--wait")
+    user("kill", "-s", "HUP", "web")
+    eventually(lambda: "hup" in user("logs", "web"), "the signal has arrived")
+    user("kill", "web")
+    user("stop")
+    assert user.statuses() == {"web": "exited (137)", "job": "exited (143)"}
+    assert_no_fault()
+    user("up", "--wait")
+    assert [user("exec", "-T", name, "cat", "/runs") for name in ("web", "job")] == ["run\nrun\n"] * 2
+    assert user("logs", "--no-log-prefix", "web").split() == ["run", "hup", "run"]
+
+    user("stop")
+    admin.steer("-n", project.name, "delete", "pods", "--all")
+    assert user.statuses() == dict.fromkeys(("web", "job"), "exited (stopped)")
+    assert_no_fault()
+    user("rm", "--force")
+    assert not user.statuses()
+    assert_no_fault()

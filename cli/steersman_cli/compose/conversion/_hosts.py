@@ -3,7 +3,7 @@
 Each host gets an Ingress and a certificate of its own, so that a host which is refused or has no DNS record affects no
 other. The Ingresses lead to a second Service, which has only the ready pods.
 
-The Ingresses hold requests. After `stop`, requests get 503 at once, but with `mode: global` only when the limit is over.
+The Ingresses hold requests. After `stop`, requests get 503 at once.
 
 What we cannot publish exactly as the file asks is not published at all. A restriction covers its whole host, whichever
 entry has it, and also if that entry's service is inactive. So a host is not published while an entry that may restrict

@@ -60,12 +60,16 @@ async def carry_out(
 def _is_awaited(pod: Pod, request: Request, serial: int | None) -> bool:
     if pod.deleting:
         return request.ends_containers
-    if serial is None:
-        return True
+    if serial is None:  # a signal waits for its turn, unless somebody has stopped the container meanwhile
+        return not _only_signals(request) or not stopping.request_of(pod).ends_containers
     if not pod.spec.node_name:  # its agent will find the request
         return False
     is_running = Container(pod).status.state.running is not None
     return stopping.fulfilled(pod) < serial or (is_running and stopping.is_stopped(pod))
+
+
+def _only_signals(request: Request) -> bool:
+    return request.signal is not None and not request.stop
 
 
 async def _send(client: AsyncClient, pod: Pod, request: Request) -> int | None:
@@ -75,7 +79,7 @@ async def _send(client: AsyncClient, pod: Pod, request: Request) -> int | None:
         latest = Pod.from_dict(document)
         earlier, done = stopping.request_of(latest), stopping.fulfilled(latest)
         numbered = replace(request, serial=max(earlier.serial, done) + 1)
-        if request.signal is not None and not request.stop:  # it must undo no other request
+        if _only_signals(request):  # it must undo no other request
             if earlier.serial > done or earlier.ends_containers:
                 return
             numbered = replace(numbered, stop=earlier.stop)

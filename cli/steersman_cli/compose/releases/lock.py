@@ -4,7 +4,7 @@ The holder renews the Lease every few seconds, and deletes it when it is done. A
 seen no renewal for `DURATION_S`. A holder that has not renewed for `VALID_S` stops. Each measures on its own clock, so
 clock skew does not matter. Waiters have no order.
 
-`stop` and `down` take the lock at once, so a holder cannot rely on time alone: it reads the Lease before each write.
+`stop`, `kill` and `down` take the lock at once, so a holder cannot rely on time alone: it reads the Lease before each write.
 Whoever takes the lock from another command waits `HANDOVER_S` for a write that is already on its way.
 """
 
