@@ -100,6 +100,13 @@ find . | sort | while read -r path; do stat -c '%N %F %u:%g %a' "$path"; done
 find . -type f | sort | while read -r path; do echo "$(stat -c %h "$path") $(md5sum "$path")"; done
 if touch probe 2>/dev/null; then rm probe; echo writable; fi
 """
+# The copy of a file that everyone may read belongs to root, so only the owners of the others are compared.
+SINGLE_FILES = """
+cd /files
+stat -c '%n %a' *
+stat -c '%n %u:%g' hook.sh tls.key token
+cat *; ./hook.sh; ./report.sh
+"""
 SQL = "psql -h /tmp -U postgres -tA -c"
 # Name -> the service and its command
 DATA = {
@@ -107,7 +114,7 @@ DATA = {
     "a directory": ("web", f"set -- /media; {LIST_FILES}"),
     "a nested directory": ("worker", f"set -- /downloads; {LIST_FILES}"),
     "a directory outside the project": ("web", f"set -- /library; {LIST_FILES}"),
-    "single files": ("web", "stat -c '%n %u:%g %a' /files/*; cat /files/*; /files/hook.sh; /files/report.sh"),
+    "single files": ("web", SINGLE_FILES),
     "PostgreSQL": ("db", f"{SQL} 'select * from orders order by 1'; stat -c '%u:%g %a' /var/lib/postgresql/data"),
     "a named volume": ("web", f"set -- /uploads; {LIST_FILES}"),
     "Redis": ("redis", "redis-cli lrange orders 0 -1"),
