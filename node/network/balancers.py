@@ -14,6 +14,7 @@ from typing import Final
 from net.view import NodeEndpoint
 from node.checks import ports as sockets
 from node.host.isolation import Sleep, in_thread
+from node.host.listeners import Listener
 from node.state.assignments import Assignments
 from steersman.clock import Clock
 from steersman.types import Service
@@ -121,7 +122,7 @@ class NodeBalancers:
             del last_seen[name]
         return frozenset(last_seen)
 
-    def _used(self, listeners: Iterable[sockets.Listener]) -> set[tuple[int, str]]:
+    def _used(self, listeners: Iterable[Listener]) -> set[tuple[int, str]]:
         """Return the ports that host programs and pods' host ports use.
 
         Envoy's ports are excluded, because the leader resolves conflicts between the proxies and Services.
