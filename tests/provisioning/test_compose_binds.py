@@ -64,10 +64,13 @@ def project(site: Site, request: pytest.FixtureRequest) -> Iterator[Project]:
 
 
 def test_a_directory_stays_in_place_whoever_runs_up(project: Project) -> None:
-    project.define("./data:/data", "./data/in:/in", "/data/cache", "/proc/uptime:/uptime:ro")
+    project.define(
+        "./data:/data", "./data/in:/in", "./data/orders:/orders:ro", "/data/cache", "/proc/uptime:/uptime:ro"
+    )
     project.run(f"mkdir data; echo old >data/orders; ln -s {project.name} /root/current")
     adoption = project.run(f"cd /root/current; steer compose {UP}")
     assert project.inside("cat /data/orders; echo new >/in/file; cat /data/in/file") == ["old", "new"]
+    assert project.inside("echo changed >/data/orders; cat /orders; echo old >/data/orders") == ["changed"]
     assert project.run("cat data/in/file") == "new\n"
     assert len(set(project.inside("cat /uptime; sleep 0.1; cat /uptime"))) == 2
     project.run(next(line for line in adoption.splitlines() if "Backups now include it" in line).split("`")[-2])

@@ -50,13 +50,13 @@ class BindMounts:
         if self._site.is_lab:  # all its nodes see the user's own files
             self._pod.sources[use.mount["source"]] = use.creates
             _add_host_path(self._pod, use, {"path": use.mount["source"]})
+        elif directory := self._sources.directory_of(use):
+            self._add_directory(use, directory)
         elif self._sources.is_small_file(use):
             copy = _copies.of_file(source, keeps_owner=self._site.node is not None)
             self._pod.add_copy("bind", copy, copy.kind, store(copy), target)
-            if use.is_writable:
+            if use.is_writable or self._sources.containing(source):  # a service may write to the original
                 self._notes.change(f"{target} is a read-only copy of {source}", "volumes")
-        elif directory := self._sources.directory_of(use):
-            self._add_directory(use, directory)
         elif path := self._sources.node_path(use):
             self._add_node_path(use, path)
         else:

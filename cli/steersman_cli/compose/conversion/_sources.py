@@ -4,7 +4,7 @@ A container gets the node's own path. Only the project's files, when `steer` run
 
 | source | `steer` runs on a node | `steer` runs elsewhere |
 |---|---|---|
-| a small file | copied | copied |
+| a small file, unless a claim in place has it | copied | copied |
 | a writable directory of the project | a claim, in place | an ordinary claim, filled once |
 | a read-only directory of the project | a claim, in place | copied |
 | a writable directory outside it | a claim, in place | a claim, in place |
@@ -73,6 +73,11 @@ class Directory:
     origin: InPlace | LocalDirectory | None
     existing: Document | None = None
 
+    @property
+    def is_adopted(self) -> bool:
+        """Whether its claim is in place, or was so before a restore."""
+        return isinstance(self.origin, InPlace) or bool(self.existing and _binds.place_of(self.existing))
+
 
 class NodePath(NamedTuple):
     """A hostPath. With `ties`, only one node has its files. `node` is that node, if it is known already."""
@@ -104,9 +109,9 @@ class Sources:
                 self._kept[use.source] = kept
         claimable = [use for use in uses if self._may_have_claim(use)]
         self.directories = {each.path: each for each in existing if self._stays(each, claimable)}
-        homeless = [use for use in claimable if self._needs_claim(use) and self._containing(use.source) is None]
+        homeless = [use for use in claimable if self._needs_claim(use) and self.containing(use.source) is None]
         for source in sorted({use.source for use in homeless}):  # outer directories come first
-            if self._containing(source) is None:
+            if self.containing(source) is None:
                 self.directories[source] = self._new(source, [use for use in homeless if self._has(source, use.source)])
 
     def in_project(self, source: Path) -> bool:
@@ -120,7 +125,11 @@ class Sources:
 
     def directory_of(self, use: Use) -> Directory | None:
         """Return the directory whose claim serves a mount."""
-        return self._containing(use.source) if self._may_have_claim(use) else None
+        directory = self.containing(use.source)
+        if directory is None or use.is_per_node or self._kept_path(use):
+            return None
+        # Only a directory in place is certain to have a file. An ordinary claim may be older than the file.
+        return directory if directory.is_adopted or _may_be_directory(use.source) else None
 
     def is_here(self, source: Path, path: str, node: str | None) -> bool:
         """Whether a path of a node is this machine's `source`."""
@@ -190,7 +199,7 @@ class Sources:
             return False
         return self._site.node is None or Path(os.path.realpath(inner)).is_relative_to(os.path.realpath(outer))
 
-    def _containing(self, source: Path) -> Directory | None:
+    def containing(self, source: Path) -> Directory | None:
         """Return the innermost directory with a claim. Only earlier versions and later outer mounts nest them."""
         paths = (path for path in (source, *source.parents) if path in self.directories and self._has(path, source))
         return next((self.directories[path] for path in paths), None)

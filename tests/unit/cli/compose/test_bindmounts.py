@@ -143,6 +143,16 @@ def test_a_file_that_cannot_be_copied_is_a_host_path_on_a_node_and_refused_elsew
     assert unsafe_keys(converted(shop, services)) == ["services.app.volumes"]
 
 
+def test_a_file_in_a_directory_in_place_is_that_very_file(shop):
+    (shop / "conf").mkdir()
+    (shop / "conf/users").touch()
+    services = {"app": [bind(shop / "conf/users", read_only=True)], "editor": [bind(shop / "conf")]}
+    on_node = converted(shop, services, node="a")
+    assert place(on_node, "app") == place(on_node, "editor", "/data/users")
+    assert place(converted(shop, services, after=on_node), "app") == place(on_node, "app")
+    assert "/data is a read-only copy" in warnings_of(converted(shop, services))
+
+
 def test_a_link_out_of_a_directory_gets_a_claim_of_its_own(shop):
     (shop / "media").mkdir()
     (shop / "media/films").symlink_to(shop.parent)
