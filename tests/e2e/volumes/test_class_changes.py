@@ -14,7 +14,7 @@ from steersman_common.volumes import failover, local
 from tests.e2e.advice import follow, suggested_commands
 from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Lab, eventually
-from tests.interruptions import Scenario, interrupt_each_step
+from tests.interruptions import Scenario, interrupt_each_step, run
 
 pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(1800)]
 NUMBERS = count(1)
@@ -47,6 +47,10 @@ class Project:
 
     def compose(self, *arguments: str) -> str:
         return self.lab.steer(*self.arguments, *arguments)
+
+    def stop(self) -> None:
+        self.lab.steer("scale", "deployment/db", "--replicas", "0", "-n", self.name)
+        self.wait_until_stopped()
 
     def wait_until_stopped(self) -> None:
         eventually(lambda: not self.lab.pods(self.name), "the pods are gone")
@@ -100,11 +104,26 @@ def test_an_interrupted_change_can_be_repeated(lab: Lab, tmp_path: Path) -> None
     def changing() -> Iterator[Scenario]:
         nonlocal wanted
         wanted = ("other", "local")[next(classes) % 2]
-        lab.steer("scale", "deployment/db", "--replicas", "0", "-n", project.name)
-        project.wait_until_stopped()
+        project.stop()
         command = ["volume", "move", f"{project.name}/data", "--class", wanted]
         yield Scenario(command, state, env={"STEERSMAN_CONFIG": str(lab.config)})
 
     wanted = ""
     interrupt_each_step(changing, sample=6)
     assert state() == (True, "saved", ["Bound"])
+
+
+def test_the_copy_of_a_cancelled_change_is_not_used(lab: Lab, tmp_path: Path) -> None:
+    project = Project(lab, tmp_path)
+    old = lab.client.get("persistentvolumeclaims", "data", project.name)["spec"]["volumeName"]
+    command = ["volume", "move", f"{project.name}/data", "--class", "other"]
+    project.stop()
+    run(command, {"STEERSMAN_CONFIG": str(lab.config)}, target="kill at Objects.Patch #2")
+    assert sorted(project.copies()) == ["Available", "Bound"], "the new volume exists, and the claim has the old one"
+
+    lab.steer("annotate", "pv", old, f"{local.MOVING_TO}-")
+    assert project.rows() == "saved"
+    project.compose("exec", "-T", "db", "sh", "-c", "echo newer >/data/rows")
+    project.stop()
+    lab.steer(*command)
+    assert (project.rows(), project.copies()) == ("newer", ["Bound"])

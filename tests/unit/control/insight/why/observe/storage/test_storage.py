@@ -32,6 +32,18 @@ def test_a_full_claim_is_named_for_itself_and_for_the_pod_that_crashes() -> None
     assert "notes is 98% full" in world.why("Pod", "web").answer
 
 
+@pytest.mark.parametrize(("available_gib", "is_reported"), [(50, False), (2, True)])
+def test_a_claim_without_a_limit_is_reported_only_for_its_disk(available_gib: int, is_reported: bool) -> None:
+    world = with_claim()
+    metadata = {"name": "notes", "annotations": {local.UNLIMITED: "true"}}
+    spec = {"volumeName": "v", "resources": {"requests": {"storage": "10Gi"}}}
+    world.put({"apiVersion": "v1", "kind": CLAIM, "metadata": metadata, "spec": spec, "status": {"phase": "Bound"}})
+    sizes = {"usedBytes": 40 << 30, "availableBytes": available_gib << 30, "capacityBytes": 100 << 30}
+    world.usage["notes"] = sizes | {"enforced": False}
+    answer = world.why(CLAIM, "notes")
+    assert ("% full" in answer.answer, "free space on that disk" in answer.remedy) == (is_reported, is_reported)
+
+
 def paused_for(reason: str, message: str, **options: Any) -> Scene:
     condition = {"type": local.DISK_FULL, "status": "True", "reason": reason, "message": message}
     world = with_claim(10, enforced=False, conditions=[condition], **options)
