@@ -95,9 +95,11 @@ class Application:
 
     def saved_numbers(self, name: str) -> list[int]:
         part = self.manifest.volume(name).part
-        (layer,) = layers.decode(self.restic.run("dump", part.snapshot, f"/{name}.tar"))
-        snapshot = next(each for each in self.restic.snapshots(layers.TAG) if layers.id_of(each) == layer.id)
-        stored = self.restic.run("dump", snapshot["id"], f"/{layers.file_of(layer.id)}")
+        stored = self.restic.run("dump", part.snapshot, f"/{name}.tar")
+        if part.index_size:  # a live copy is a plain archive
+            (layer,) = layers.decode(stored)
+            snapshot = next(each for each in self.restic.snapshots(layers.TAG) if layers.id_of(each) == layer.id)
+            stored = self.restic.run("dump", snapshot["id"], f"/{layers.file_of(layer.id)}")
         with tarfile.open(fileobj=io.BytesIO(stored)) as archive:
             content = archive.extractfile("./db").read()
         assert len(content) == FILE_BYTES
