@@ -600,14 +600,27 @@ steer compose exec --no-TTY: {takes: nothing}
 steer compose exec --no-interactive: {takes: nothing, default: true}
 steer compose exec --no-tty: {takes: nothing}
 steer compose exec --tty: {takes: nothing}
+steer compose exec --user: {takes: text}
 steer compose exec --workdir: {takes: text}
 steer compose exec -T: {takes: nothing}
 steer compose exec -e: {takes: text, repeatable: true}
 steer compose exec -i: {takes: nothing, default: true}
 steer compose exec -t: {takes: nothing}
+steer compose exec -u: {takes: text}
 steer compose exec -w: {takes: text}
 steer compose exec <1>: {takes: text, required: true}
 steer compose exec <2>: {takes: text, values: -1, required: true}
+steer compose images: {does: command}
+steer compose images --format: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose images --output: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose images --quiet: {takes: nothing}
+steer compose images -o: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose images -q: {takes: nothing}
+steer compose images <1>: {takes: text, values: -1}
+steer compose kill: {does: command}
+steer compose kill --signal: {takes: text, default: SIGKILL}
+steer compose kill -s: {takes: text, default: SIGKILL}
+steer compose kill <1>: {takes: text, values: -1}
 steer compose logs: {does: command}
 steer compose logs --follow: {takes: nothing}
 steer compose logs --no-color: {takes: nothing}
@@ -659,6 +672,14 @@ steer compose restart --no-deps: {takes: nothing}
 steer compose restart --timeout: {takes: duration}
 steer compose restart -t: {takes: duration}
 steer compose restart <1>: {takes: text, values: -1}
+steer compose rm: {does: command}
+steer compose rm --force: {takes: nothing}
+steer compose rm --stop: {takes: nothing}
+steer compose rm --volumes: {takes: nothing}
+steer compose rm -f: {takes: nothing}
+steer compose rm -s: {takes: nothing}
+steer compose rm -v: {takes: nothing}
+steer compose rm <1>: {takes: text, values: -1}
 steer compose rollback: {does: command}
 steer compose rollback --all: {takes: nothing}
 steer compose rollback --wait-timeout: {takes: duration, default: 5m}
@@ -702,6 +723,14 @@ steer compose start --allow-unsupported: {takes: nothing}
 steer compose start --wait: {takes: nothing}
 steer compose start --wait-timeout: {takes: duration, default: 5m}
 steer compose start <1>: {takes: text, values: -1}
+steer compose stats: {does: command}
+steer compose stats --all: {takes: nothing}
+steer compose stats --format: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose stats --no-stream: {takes: nothing}
+steer compose stats --output: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose stats -a: {takes: nothing}
+steer compose stats -o: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose stats <1>: {takes: text, values: -1}
 steer compose stop: {does: command}
 steer compose stop --discard-data: {takes: nothing}
 steer compose stop --timeout: {takes: duration}
@@ -730,6 +759,12 @@ steer compose up -V: {takes: nothing}
 steer compose up -d: {takes: nothing}
 steer compose up -w: {takes: nothing}
 steer compose up <1>: {takes: text, values: -1}
+steer compose version: {does: command}
+steer compose version --format: {takes: choice, choices: [text, pretty, json, yaml], default: text}
+steer compose version --output: {takes: choice, choices: [text, pretty, json, yaml], default: text}
+steer compose version --short: {takes: nothing}
+steer compose version -f: {takes: choice, choices: [text, pretty, json, yaml], default: text}
+steer compose version -o: {takes: choice, choices: [text, pretty, json, yaml], default: text}
 steer compose watch: {does: command}
 steer compose watch --allow-unsupported: {takes: nothing}
 steer compose watch --no-up: {takes: nothing}
@@ -2524,8 +2559,10 @@ steer volume list --node: {takes: text}
 steer volume list --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume move: {does: command}
+steer volume move --class: {takes: text}
 steer volume move --from: {takes: text}
 steer volume move --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer volume move --size: {takes: text}
 steer volume move --to: {takes: text}
 steer volume move -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume move <1>: {takes: text, values: -1}

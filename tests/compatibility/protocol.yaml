@@ -118,6 +118,7 @@ steersman.v1.Cluster/GetNodeRecovery: steersman.v1.GetNodeRecoveryRequest -> ste
 steersman.v1.Cluster/ListJoinTokens: steersman.v1.ListJoinTokensRequest -> steersman.v1.ListJoinTokensResponse
 steersman.v1.Cluster/ListPodRanges: steersman.v1.ListPodRangesRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/ListUsers: steersman.v1.ListUsersRequest -> steersman.v1.ListUsersResponse
+steersman.v1.Cluster/Locate: steersman.v1.LocateRequest -> steersman.v1.Location
 steersman.v1.Cluster/Members: steersman.v1.MembersRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/PromoteMember: steersman.v1.PromoteMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/RecoverNode: steersman.v1.RecoverNodeRequest -> steersman.v1.NodeRecovery
@@ -197,6 +198,8 @@ steersman.v1.ExecStart.stderr: 7 bool
 steersman.v1.ExecStart.stdin: 5 bool
 steersman.v1.ExecStart.stdout: 6 bool
 steersman.v1.ExecStart.tty: 8 bool
+steersman.v1.ExecStart.user: 11 string
+steersman.v1.ExecStart.user_command: 12 repeated string
 steersman.v1.ExitStatus.code: 1 int32
 steersman.v1.ExitStatus.error: 2 string
 steersman.v1.ExportKeysResponse.FilesEntry.key: 1 string
@@ -312,6 +315,11 @@ steersman.v1.ListResponse.revision: 2 int64
 steersman.v1.ListResponse.table: 5 bytes
 steersman.v1.ListResponse.warnings: 7 repeated string
 steersman.v1.ListUsersResponse.users: 1 repeated steersman.v1.User
+steersman.v1.LocateRequest.boot_id: 2 string
+steersman.v1.LocateRequest.machine_id: 1 string
+steersman.v1.Location.is_lab: 1 bool
+steersman.v1.Location.node: 2 string
+steersman.v1.LogsRequest.all_runs: 13 bool
 steersman.v1.LogsRequest.complete: 12 bool
 steersman.v1.LogsRequest.container: 3 string
 steersman.v1.LogsRequest.follow: 4 bool
@@ -422,6 +430,8 @@ steersman.v1.Objects/Patch: steersman.v1.PatchRequest -> steersman.v1.WriteRespo
 steersman.v1.Objects/Problems: steersman.v1.ProblemsRequest -> steersman.v1.ProblemsResponse
 steersman.v1.Objects/ReadKeptLog: steersman.v1.ReadKeptLogRequest -> steersman.v1.ReadKeptLogResponse
 steersman.v1.Objects/Schema: steersman.v1.SchemaRequest -> steersman.v1.SchemaResponse
+steersman.v1.Objects/Sequence: steersman.v1.SequenceRequest -> steersman.v1.SequenceResponse
+steersman.v1.Objects/SurveyData: steersman.v1.SurveyDataRequest -> steersman.v1.SurveyDataResponse
 steersman.v1.Objects/Trace: steersman.v1.TraceRequest -> steersman.v1.TraceResponse
 steersman.v1.Objects/Undo: steersman.v1.UndoRequest -> steersman.v1.UndoResponse
 steersman.v1.Objects/Update: steersman.v1.UpdateRequest -> steersman.v1.WriteResponse
@@ -510,6 +520,9 @@ steersman.v1.SchemaRequest.type: 1 steersman.v1.Type
 steersman.v1.SchemaResponse.kind: 1 steersman.v1.KindInfo
 steersman.v1.SchemaResponse.root: 2 string
 steersman.v1.SchemaResponse.schemas: 3 bytes
+steersman.v1.SequenceRequest.stop_on_error: 2 bool
+steersman.v1.SequenceRequest.writes: 1 repeated steersman.v1.BatchRequest.Write
+steersman.v1.SequenceResponse.results: 1 repeated steersman.v1.BatchResponse.Result
 steersman.v1.SetBackupScheduleRequest.credentials: 2 steersman.v1.BackupCredentials
 steersman.v1.SetBackupScheduleRequest.schedule: 1 steersman.v1.BackupSchedule
 steersman.v1.Simulation/Report: steersman.v1.ReportRequest -> stream steersman.v1.ReportPart
@@ -589,6 +602,8 @@ steersman.v1.Streams/Logs: steersman.v1.LogsRequest -> stream steersman.v1.LogsR
 steersman.v1.Streams/NodePage: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.Streams/PortForward: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.Streams/Volumes: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
+steersman.v1.SurveyDataRequest.json: 1 bytes
+steersman.v1.SurveyDataResponse.json: 1 bytes
 steersman.v1.TerminalSize.height: 2 uint32
 steersman.v1.TerminalSize.width: 1 uint32
 steersman.v1.TraceRequest.change: 1 steersman.v1.ChangeName
@@ -622,6 +637,7 @@ steersman.v1.VolumeEnd.sha256: 1 string
 steersman.v1.VolumesReady.PlainReasonsEntry.key: 1 string
 steersman.v1.VolumesReady.PlainReasonsEntry.value: 2 string
 steersman.v1.VolumesReady.copied_bytes: 31 uint64
+steersman.v1.VolumesReady.fingerprint: 40 string
 steersman.v1.VolumesReady.holds: 2 bool
 steersman.v1.VolumesReady.layered: 12 repeated string
 steersman.v1.VolumesReady.lineages: 10 repeated string
@@ -637,6 +653,7 @@ steersman.v1.VolumesStart.Mode.EXPORT_UNUSED: '2'
 steersman.v1.VolumesStart.Mode.IMPORT: '3'
 steersman.v1.VolumesStart.Mode.IMPORT_OVERWRITE: '4'
 steersman.v1.VolumesStart.Mode.MODE_UNSPECIFIED: '0'
+steersman.v1.VolumesStart.docker_volume: 40 string
 steersman.v1.VolumesStart.hold: 5 bool
 steersman.v1.VolumesStart.lineage: 11 string
 steersman.v1.VolumesStart.max_freeze_seconds: 4 uint32

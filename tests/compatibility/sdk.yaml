@@ -431,7 +431,7 @@ steersman.types.core.ContainerState: 'class View (waiting=None, running=None, te
 steersman.types.core.ContainerStateRunning: class View (started_at='')
 steersman.types.core.ContainerStateTerminated: 'class View (exit_code, reason='''', message=..., signal=..., started_at=None, finished_at=None, container_id=...)'
 steersman.types.core.ContainerStateWaiting: 'class View (reason='''', message='''')'
-steersman.types.core.ContainerStatus: 'class View (name, ready=False, restart_count=0, image='''', image_id='''', container_id=..., state=..., last_state=..., started=..., allocated_resources=..., resources=..., allocated_resources_status=...)'
+steersman.types.core.ContainerStatus: 'class View (name, ready=False, restart_count=0, image='''', image_id='''', container_id=..., state=..., last_state=..., started=..., allocated_resources=..., resources=..., allocated_resources_status=..., stop_signal=...)'
 steersman.types.core.DownwardAPIVolumeFile: 'class View (path, field_ref=None, resource_field_ref=None, mode=None)'
 steersman.types.core.DownwardAPIVolumeSource: 'class View (items=(), default_mode=420)'
 steersman.types.core.EmptyDirVolumeSource: 'class View (medium='''', size_limit=None)'

@@ -52,6 +52,7 @@ code compose-container-exited: produced
 code compose-release-failed: produced
 code compose-release-interrupted: produced
 code compose-rolled-back: produced
+code compose-stopped: produced
 code configuration-deleted: produced
 code configuration-outdated: produced
 code connection-fails: produced
@@ -330,6 +331,7 @@ code variable-misnamed: produced
 code variable-not-expanded: produced
 code variable-order: produced
 code volume-deleted: produced
+code volume-disk-full: produced
 code volume-full: produced
 code volume-image-paused: produced
 code volume-in-use: produced
