@@ -97,8 +97,8 @@ class ServiceConverter:
         networking.check_service(service, notes, local=self.local)
         scheduling.check_update(service, notes)
         if self._is_unnamed(name):
-            for key in service.keys() & {"ports"}:
-                notes.leave_out("a scheduled job cannot publish ports", key, unsafe=True)
+            if service.get("ports"):
+                notes.leave_out("a scheduled job cannot publish ports", "ports", unsafe=True)
             return (self._workload(name, self._pod_template(name, storage, sharing, [], notes), notes),)
         ports = published_ports(
             name,

@@ -182,6 +182,10 @@ def test_what_cannot_be_carried_out_is_refused(keys, refused):
     assert unsafe_keys(converted({"web": keys})) == [f"services.web.{refused}"]
 
 
+def test_the_empty_ports_that_run_gives_a_job_are_not_refused():
+    assert unsafe_keys(converted({"dump": {"triggers": {"schedule": [{"cron": "@daily"}]}, "ports": []}})) == []
+
+
 def test_an_explicit_stop_first_overrules_overlap_with_a_warning():
     made = converted({"web": {"x-overlap": True, "deploy": {"update_config": {"order": "stop-first"}}}})
     assert not scheduling.has_overlap(one("Deployment", made))
