@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 
 from net import conflicts, metrics, policyrouting
@@ -79,6 +80,7 @@ class LinkKeeper:
         self._encryption = encryption
         self._resources = resources
         self._retained: set[str] | None = None  # the link names from `retain`, or None until it is called
+        self._changing: list[Attachment] = []
         self._detaching: list[Attachment] = []
         self._detach_lock = asyncio.Lock()
 
@@ -105,6 +107,15 @@ class LinkKeeper:
         running.links.remove(sorted(removable, key=lambda item: isinstance(item, Link)))
 
     # --- pods ---
+
+    @contextmanager
+    def changing(self, attachment: Attachment) -> Iterator[None]:
+        """Mark a pod that is being attached or detached. A repair may do that work first, but has then found no drift."""
+        self._changing.append(attachment)
+        try:
+            yield
+        finally:
+            self._changing.remove(attachment)
 
     async def detach(self, running: NetworkResources, attachment: Attachment) -> None:
         """Remove a pod's link and neighbour entry.
@@ -224,14 +235,13 @@ class LinkKeeper:
             if not change:
                 break
             self._apply(running, change)
-            for item in (*change.remove, *change.add):
+            expected = {item.key for item in _host_items(tuple(self._changing))}
+            drift = [item for item in (*change.remove, *change.add) if item.key not in expected]
+            for item in drift:
                 metrics.DRIFT_REPAIRED.labels(item.key[0]).inc()
-            if running.settled:
-                log.info(
-                    "restored network settings that were changed externally: %s",
-                    ", ".join(str(item) for item in (*change.remove, *change.add)[:5]),
-                )
-            repaired += len(change.remove) + len(change.add)
+            if drift and running.settled:
+                log.info("restored network settings that were changed externally: %s", ", ".join(map(str, drift[:5])))
+            repaired += len(drift)
         running.settled, self.routed = True, peers
         return repaired
 

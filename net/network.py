@@ -208,13 +208,16 @@ class PodNetwork:
         self._cluster.pod_addresses[pod_uid] = addresses
         self._cluster.pod_namespaces[pod_uid] = netns_path
         try:
-            # Policies come first, before the pod can send or receive anything.
-            await self._publish(lambda rules: rules.for_pod(pod_uid, addresses) | rules.for_strict_mesh())
-            link_error, rules_error = await asyncio.gather(  # these use different threads
-                running.links_thread.run(running.links.attach, attachment, self._links.pod_gateway(running.underlay)),
-                self._check_sources(),
-                return_exceptions=True,
-            )
+            with self._links.changing(attachment):
+                # Policies come first, before the pod can send or receive anything.
+                await self._publish(lambda rules: rules.for_pod(pod_uid, addresses) | rules.for_strict_mesh())
+                link_error, rules_error = await asyncio.gather(  # these use different threads
+                    running.links_thread.run(
+                        running.links.attach, attachment, self._links.pod_gateway(running.underlay)
+                    ),
+                    self._check_sources(),
+                    return_exceptions=True,
+                )
             if link_error:
                 raise link_error
         except NetworkError:
@@ -267,10 +270,11 @@ class PodNetwork:
         """Remove a pod's link and rules. A pod that was never attached is ignored."""
         running = self._require_resources()
         began = self._clock.monotonic()
-        attachment = self._links.attachments.pop(pod_link(pod_uid), None)
-        if host_ports_owner(pod_uid) in self._rules:
-            await self._publish(lambda _: {host_ports_owner(pod_uid): NO_RULES})
-        await self._links.detach(running, attachment or Attachment(pod_uid, "", ()))
+        attachment = self._links.attachments.pop(pod_link(pod_uid), None) or Attachment(pod_uid, "", ())
+        with self._links.changing(attachment):
+            if host_ports_owner(pod_uid) in self._rules:
+                await self._publish(lambda _: {host_ports_owner(pod_uid): NO_RULES})
+            await self._links.detach(running, attachment)
         await self._forget(pod_uid)
         metrics.DETACH_SECONDS.observe(self._clock.monotonic() - began)
         metrics.ATTACHED_PODS.set(len(self._links.attachments))

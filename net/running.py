@@ -78,9 +78,7 @@ class NetworkResources:
     async def watch(self, repair: Repair) -> None:
         """Start watching for drift."""
         sockets = await self.links_thread.run(open_sockets)
-        self._watch = DriftWatch(
-            sockets, self.links.own_indexes, self.links.watched, self._links_hint, self._rules_hint
-        )
+        self._watch = DriftWatch(sockets, self.links, self._links_hint, self._rules_hint)
         self._task = asyncio.create_task(self._repair_loop(repair), name="net-drift")
 
     def _links_hint(self) -> None:

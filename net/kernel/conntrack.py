@@ -19,21 +19,19 @@ of other protocols are deleted.
 
 from __future__ import annotations
 
-import errno
-import os
 import socket
 import struct
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 
+from net.kernel import netlink
+from net.kernel.netlink import NESTED, NLM_F_ACK, NLM_F_DUMP, attribute
 from steersman_common.cluster.relocation import is_own_address
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 NETLINK_NETFILTER = 12
 NEW, GET, DELETE = 1 << 8, 1 << 8 | 1, 1 << 8 | 2  # NFNL_SUBSYS_CTNETLINK: IPCTNL_MSG_CT_NEW, GET, DELETE
-NLMSG_ERROR, NLMSG_DONE = 2, 3
-NLM_F_REQUEST, NLM_F_ACK, NLM_F_DUMP = 0x1, 0x4, 0x300
-NESTED, KIND_MASK = 0x8000, 0x3FFF
 CTA_TUPLE_ORIG, CTA_TUPLE_REPLY, CTA_STATUS, CTA_FILTER, CTA_STATUS_MASK = 1, 2, 3, 25, 26
 CTA_MARK, CTA_MARK_MASK = 8, 21
 CTA_TUPLE_IP, CTA_TUPLE_PROTO = 1, 2
@@ -51,7 +49,6 @@ TO_EXTERNAL = (
 )
 FROM_VIRTUAL_ADDRESS = 0x08000000  # another bit: its source is translated to its Compose service's address
 TIMEOUT_S = 5.0  # for one read; the table may hold a million entries
-READ_SIZE = 1 << 16
 
 Target = tuple[int, str, int]  # protocol number, address, port
 NO_TARGET: Target = (0, "", 0)
@@ -115,21 +112,21 @@ def established(address: str) -> list[Entry]:
     """Return the established TCP connections whose clients send to this address. Raises OSError."""
     family = family_of(address)
     packed = socket.inet_pton(family.socket_family, address)
-    flow = _attribute(CTA_TUPLE_IP | NESTED, _attribute(CTA_IP_DST[family], packed))
-    flow += _attribute(CTA_TUPLE_PROTO | NESTED, _attribute(CTA_PROTO_NUM, bytes([TCP])))
+    flow = attribute(CTA_TUPLE_IP | NESTED, attribute(CTA_IP_DST[family], packed))
+    flow += attribute(CTA_TUPLE_PROTO | NESTED, attribute(CTA_PROTO_NUM, bytes([TCP])))
     # Some kernels invert the filter's comparison of IPv6 addresses.
     match = MATCH_PROTOCOL | MATCH_DESTINATION if family is IPV4 else MATCH_PROTOCOL
-    flags = _attribute(CTA_FILTER_ORIG_FLAGS, struct.pack("=I", match))
-    body = _attribute(CTA_TUPLE_ORIG | NESTED, flow) + _attribute(CTA_FILTER | NESTED, flags)
+    flags = attribute(CTA_FILTER_ORIG_FLAGS, struct.pack("=I", match))
+    body = attribute(CTA_TUPLE_ORIG | NESTED, flow) + attribute(CTA_FILTER | NESTED, flags)
     with _open() as channel:
-        channel.send(_message(family, GET, NLM_F_REQUEST | NLM_F_DUMP, body))
+        channel.send(_message(family, GET, NLM_F_DUMP, body))
         answers = (answer for answer in _read_dump(channel) if packed in answer and _is_established(answer))
         return [entry for entry in entries(answers, family) if entry.destination[1] == address]
 
 
 def _is_established(answer: bytes) -> bool:
     for kind in (CTA_PROTOINFO, CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE):
-        answer = dict(_attributes(answer)).get(kind, b"")
+        answer = dict(netlink.attributes(answer)).get(kind, b"")
     return answer == ESTABLISHED
 
 
@@ -150,17 +147,15 @@ def end(family: Family, forbidden: Collection[Entry]) -> int:
 
 
 def _open() -> socket.socket:
-    channel = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_NETFILTER)
+    channel = netlink.open_socket(NETLINK_NETFILTER)
     channel.settimeout(TIMEOUT_S)
     return channel
 
 
 def _change_entry(channel: socket.socket, message: bytes) -> None:
     """Change an entry; a missing entry is not an error."""
-    channel.send(message)
-    code = _error(channel.recv(READ_SIZE))
-    if code not in (0, errno.ENOENT):
-        raise OSError(code, os.strerror(code))
+    with suppress(FileNotFoundError):
+        netlink.change(channel, message)
 
 
 def _is_stale(entry: Entry, gone: Collection[Target], opened: Collection[Target], served: Collection[Target]) -> bool:
@@ -176,32 +171,32 @@ def _is_stale(entry: Entry, gone: Collection[Target], opened: Collection[Target]
 
 def question(protocol: int, family: Family = IPV4, *, unanswered: bool = True) -> bytes:
     """Build a dump request for a protocol. `unanswered` limits TCP to translated entries without a reply."""
-    flow = _attribute(CTA_TUPLE_PROTO | NESTED, _attribute(CTA_PROTO_NUM, bytes([protocol])))
-    flags = _attribute(CTA_FILTER_ORIG_FLAGS, struct.pack("=I", 0))
-    flags += _attribute(CTA_FILTER_REPLY_FLAGS, struct.pack("=I", MATCH_PROTOCOL))
-    body = _attribute(CTA_TUPLE_REPLY | NESTED, flow) + _attribute(CTA_FILTER | NESTED, flags)
+    flow = attribute(CTA_TUPLE_PROTO | NESTED, attribute(CTA_PROTO_NUM, bytes([protocol])))
+    flags = attribute(CTA_FILTER_ORIG_FLAGS, struct.pack("=I", 0))
+    flags += attribute(CTA_FILTER_REPLY_FLAGS, struct.pack("=I", MATCH_PROTOCOL))
+    body = attribute(CTA_TUPLE_REPLY | NESTED, flow) + attribute(CTA_FILTER | NESTED, flags)
     if protocol == TCP and unanswered:
-        body += _attribute(CTA_STATUS, struct.pack(">I", TRANSLATED))
-        body += _attribute(CTA_STATUS_MASK, struct.pack(">I", TRANSLATED | SEEN_REPLY))
-    return _message(family, GET, NLM_F_REQUEST | NLM_F_DUMP, body)
+        body += attribute(CTA_STATUS, struct.pack(">I", TRANSLATED))
+        body += attribute(CTA_STATUS_MASK, struct.pack(">I", TRANSLATED | SEEN_REPLY))
+    return _message(family, GET, NLM_F_DUMP, body)
 
 
 def deletion(key: bytes, family: Family = IPV4) -> bytes:
     """Return the message that deletes the entry with the original tuple `key`."""
-    return _message(family, DELETE, NLM_F_REQUEST | NLM_F_ACK, _attribute(CTA_TUPLE_ORIG | NESTED, key))
+    return _message(family, DELETE, NLM_F_ACK, attribute(CTA_TUPLE_ORIG | NESTED, key))
 
 
 def marking(key: bytes, family: Family = IPV4) -> bytes:
     """Return the message that marks the entry with the original tuple `key` as forbidden."""
     mark = struct.pack(">I", FORBIDDEN)
-    body = _attribute(CTA_TUPLE_ORIG | NESTED, key) + _attribute(CTA_MARK, mark) + _attribute(CTA_MARK_MASK, mark)
-    return _message(family, NEW, NLM_F_REQUEST | NLM_F_ACK, body)
+    body = attribute(CTA_TUPLE_ORIG | NESTED, key) + attribute(CTA_MARK, mark) + attribute(CTA_MARK_MASK, mark)
+    return _message(family, NEW, NLM_F_ACK, body)
 
 
 def entries(answers: Iterator[bytes], family: Family = IPV4) -> Iterator[Entry]:
     """Parse the entries of a dump, skipping unreadable ones."""
     for body in answers:
-        attributes = dict(_attributes(body))
+        attributes = dict(netlink.attributes(body))
         key = attributes.get(CTA_TUPLE_ORIG, b"")
         destination = _flow_end(family, key, CTA_IP_DST[family], CTA_PROTO_DST_PORT)
         endpoint = _flow_end(
@@ -216,9 +211,9 @@ def entries(answers: Iterator[bytes], family: Family = IPV4) -> Iterator[Entry]:
 
 def _flow_end(family: Family, flow: bytes, address_kind: int, port_kind: int) -> Target | None:
     """Parse the source or the destination of a conntrack tuple."""
-    parts = dict(_attributes(flow))
-    address = dict(_attributes(parts.get(CTA_TUPLE_IP, b""))).get(address_kind, b"")
-    numbers = dict(_attributes(parts.get(CTA_TUPLE_PROTO, b"")))
+    parts = dict(netlink.attributes(flow))
+    address = dict(netlink.attributes(parts.get(CTA_TUPLE_IP, b""))).get(address_kind, b"")
+    numbers = dict(netlink.attributes(parts.get(CTA_TUPLE_PROTO, b"")))
     port, protocol = numbers.get(port_kind, b""), numbers.get(CTA_PROTO_NUM, b"")
     if len(address) * 8 != family.bits or len(port) != 2 or not protocol:
         return None
@@ -228,37 +223,14 @@ def _flow_end(family: Family, flow: bytes, address_kind: int, port_kind: int) ->
 def _read_dump(channel: socket.socket) -> Iterator[bytes]:
     """Yield the attributes of each entry of a dump."""
     while True:
-        data, offset = channel.recv(READ_SIZE), 0
-        while offset + 16 <= len(data):
-            length, kind = struct.unpack_from("=IH", data, offset)
-            if kind == NLMSG_DONE or length < 16:
+        for kind, body in netlink.messages(channel.recv(netlink.READ_SIZE)):
+            if kind == netlink.NLMSG_DONE:
                 return
-            if kind == NLMSG_ERROR:
-                code = _error(data[offset:])
-                raise OSError(code, os.strerror(code))
+            if kind == netlink.NLMSG_ERROR:
+                netlink.check(body)
             if kind == NEW:
-                yield data[offset + 20 : offset + length]
-            offset += (length + 3) & ~3
-
-
-def _error(message: bytes) -> int:
-    return -int(struct.unpack_from("=i", message, 16)[0])
-
-
-def _attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
-    offset = 0
-    while offset + 4 <= len(data):
-        length, kind = struct.unpack_from("=HH", data, offset)
-        if length < 4:
-            return
-        yield kind & KIND_MASK, data[offset + 4 : offset + length]
-        offset += (length + 3) & ~3
-
-
-def _attribute(kind: int, payload: bytes) -> bytes:
-    return struct.pack("=HH", 4 + len(payload), kind) + payload + b"\0" * (-len(payload) % 4)
+                yield body[4:]
 
 
 def _message(family: Family, kind: int, flags: int, body: bytes) -> bytes:
-    header = struct.pack("=BBH", family.socket_family, 0, 0)
-    return struct.pack("=IHHII", 20 + len(body), kind, flags, 0, 0) + header + body
+    return netlink.message(kind, flags, struct.pack("=BBH", family.socket_family, 0, 0) + body)

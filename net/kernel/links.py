@@ -1,4 +1,4 @@
-"""Reads and changes the kernel's links, addresses, routes and neighbours with pyroute2, as items of `net.plan`.
+"""Reads and changes the kernel's links, addresses, routes and neighbours, as items of `net.plan`.
 
 Everything here runs inside the host's `NamespaceThread`: netlink sockets are made and used in that one thread only. A
 pod's namespace is set up from the inside with a temporary socket. The veth pair is created with its
@@ -19,10 +19,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from net.kernel import sysctls, wireguard
+from net.kernel import netlink, rtnetlink, sysctls, wireguard
 from net.kernel.netns import NamespaceThread
 from net.kernel.pyroute import IPRoute, NetlinkError
 from net.kernel.routes import HostRoutes
+from net.kernel.rtnetlink import IFF_UP, NUD_PERMANENT, SCOPE_HOST, SCOPE_LINK
 from net.plan import (
     BRIDGE,
     IPV6_FORWARDING,
@@ -53,20 +54,17 @@ from net.plan import (
     pod_link,
     pod_neighbours,
 )
+from net.policyrouting import LOCAL_TABLE
 from steersman import _interfaces
 from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 SIOCGIFINDEX = 0x8933
 IFREQ = struct.Struct("16si20x")  # struct ifreq: name, index
-IFF_UP, IFF_LOWER_UP = 0x1, 0x10000
-NUD_PERMANENT = 0x80
+IFF_LOWER_UP = 0x10000
 NUD_NOARP = 0x40
 NTF_SELF, NTF_PROXY = 0x02, 0x08
-IFA_F_NODAD, IFA_F_DEPRECATED, IFA_F_NOPREFIXROUTE = 0x02, 0x20, 0x200
-SCOPE_GLOBAL = 0
-SCOPE_LINK = 253
-SCOPE_HOST = 254
-LOCAL_TABLE = 255  # the routing table that has 127.0.0.0/8, and is searched first
+IFA_F_DEPRECATED = 0x20
+LOOPBACK_INDEX = 1
 SKIP_STATISTICS = 0x8  # RTEXT_FILTER_SKIP_STATS: a link's counters are most of its message
 REAPED_GROUP = 0x5354  # links about to be deleted together; the kernel's default group is 0
 
@@ -111,14 +109,18 @@ class HostLinks:
     def __init__(self, thread: NamespaceThread) -> None:
         self._thread = thread
         self._route = IPRoute()
+        self._channel = netlink.open_socket(socket.NETLINK_ROUTE)
         self._index: dict[str, int] = {}
         self.routes = HostRoutes(self._route, self._require_index)
         self.watched: set[int] = set()  # the indexes of the host's interfaces that the pod network depends on
+        # The links (by index) and the neighbours (by packed address) that we have removed since the last `read`.
+        self.removed: set[int | bytes] = set()
         self.families: Sequence[Family] = (IPV4,)  # whose addresses, routes and neighbours are read
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the sockets."""
         self._route.close()
+        self._channel.close()
 
     # --- reading ------------------------------------------------------------------------------------------------
 
@@ -177,6 +179,7 @@ class HostLinks:
             return self._read(desired)
 
     def _read(self, desired: Items) -> Items:
+        self.removed.clear()
         links = list(self._links())
         names = {link["index"]: link.get_attr("IFLA_IFNAME") for link in links}
         self._index = {name: index for index, name in names.items()}
@@ -215,9 +218,9 @@ class HostLinks:
     def _links(self) -> Iterable[Any]:
         return self._route.link("dump", ext_mask=SKIP_STATISTICS)
 
-    def own_indexes(self) -> dict[int, str]:
+    def own_indexes(self) -> list[int]:
         """Interface numbers of the host's own links, as last read."""
-        return {index: name for name, index in self._index.items() if name in OWN_LINKS}
+        return [index for name in OWN_LINKS if (index := self._index.get(name))]
 
     # --- changing -----------------------------------------------------------------------------------------------
 
@@ -294,9 +297,7 @@ class HostLinks:
         mac = mac_of(attachment.addresses[0], POD_ROLE)
         try:
             self._make_pair(name, fd, attachment.addresses[0], gateway.mtu)
-        except NetlinkError as error:
-            if error.code != errno.EEXIST:
-                raise
+        except FileExistsError:
             with self._thread.visiting(fd):
                 attached = _has_link("eth0", mac)
             if not attached:  # left over from a sandbox that is gone, or eth0 is something else's
@@ -310,16 +311,15 @@ class HostLinks:
             _configure_pod(attachment.addresses, gateway)
 
     def _make_pair(self, name: str, fd: int, address: str, mtu: int) -> None:
-        self._route.link(
-            "add",
-            ifname=name,
-            kind="veth",
-            address=mac_of(address, PORT_ROLE),
-            mtu=mtu,
+        request = rtnetlink.add_veth(
+            name,
+            mac_of(address, PORT_ROLE),
             master=self._require_index(BRIDGE),
-            state="up",
-            peer={"ifname": "eth0", "net_ns_fd": fd, "address": mac_of(address, POD_ROLE), "mtu": mtu},
+            mtu=mtu,
+            peer_mac=mac_of(address, POD_ROLE),
+            peer_netns=fd,
         )
+        self._change(request)
         sysctls.write(f"ipv6/conf/{name}/disable_ipv6", "1", needed=False)
 
     def detach(self, names: Iterable[str]) -> None:
@@ -330,15 +330,19 @@ class HostLinks:
         """
         with _explained("cannot remove the pods' network interfaces"):
             indexes = [index for name in names if (index := _index_of(name))]
+            self.removed.update(indexes)
             if len(indexes) == 1:
                 with _ignore_missing():
-                    self._route.link("del", index=indexes[0])
+                    self._change(rtnetlink.delete_link(indexes[0]))
             elif indexes:
                 for index in indexes:
                     with _ignore_missing():
-                        self._route.link("set", index=index, group=REAPED_GROUP)
+                        self._change(rtnetlink.set_group(index, REAPED_GROUP))
                 with _ignore_missing():
-                    self._route.link("del", index=0, group=REAPED_GROUP)
+                    self._change(rtnetlink.delete_group(REAPED_GROUP))
+
+    def _change(self, request: bytes) -> None:
+        netlink.change(self._channel, request)
 
     def _require_index(self, name: str) -> int:
         """Return the interface index of one of our links. It seldom changes, so it is cached."""
@@ -395,12 +399,11 @@ class HostLinks:
         sysctls.write(item.path, item.value, needed=True)
 
     def _add_address(self, item: Address) -> None:
-        self._route.addr("replace", index=self._require_index(item.link), **_address_options(item))
+        self._change(rtnetlink.set_address(self._require_index(item.link), item))
 
     def _add_neighbour(self, item: Neighbour) -> None:
-        self._route.neigh(
-            "replace", dst=item.address, lladdr=item.mac, ifindex=self._require_index(item.link), state=NUD_PERMANENT
-        )
+        self.removed.discard(rtnetlink.packed(item.address))
+        self._change(rtnetlink.set_neighbour(self._require_index(item.link), item))
 
     def _add_proxy(self, item: NeighbourProxy) -> None:
         self._route.neigh(
@@ -435,7 +438,8 @@ class HostLinks:
         )
 
     def _remove_neighbour(self, item: Neighbour) -> None:
-        self._route.neigh("del", dst=item.address, lladdr=item.mac, ifindex=self._require_index(item.link))
+        self.removed.add(rtnetlink.packed(item.address))
+        self._change(rtnetlink.delete_neighbour(self._require_index(item.link), item))
 
     def _remove_forwarding(self, item: Forwarding) -> None:
         self._route.fdb("del", ifindex=self._require_index(item.link), lladdr=item.mac, dst=item.destination)
@@ -464,14 +468,6 @@ class HostLinks:
     }
 
 
-def _address_options(item: Address) -> dict[str, Any]:
-    if family_of(item.address) is IPV4:
-        return {"address": item.address, "prefixlen": 32, "scope": SCOPE_HOST if item.listening else SCOPE_GLOBAL}
-    # Duplicate address detection would delay the address by a second. IPv6 avoids deprecated addresses as sources.
-    lifetime = {"preferred_lft": 0} if item.listening else {}
-    return {"address": item.address, "prefixlen": 128, "flags": IFA_F_NODAD | IFA_F_NOPREFIXROUTE, **lifetime}
-
-
 def _index_of(name: str) -> int:
     """Return a link's index in this thread's namespace, or 0 if there is no such link. Raises OSError.
 
@@ -491,24 +487,25 @@ def _index_of(name: str) -> int:
 
 
 def _configure_pod(addresses: Sequence[str], gateway: Gateway) -> None:
-    with IPRoute() as route:
-        index = _index_of("eth0")
-        has_ipv6 = bool(IPV6.first(addresses))
-        for name, value in POD_IPV6_SYSCTLS.items() if has_ipv6 else [("eth0/disable_ipv6", "1")]:
-            sysctls.write(f"ipv6/conf/{name}", value, needed=has_ipv6)
-        route.link("set", index=1, state="up")
-        route.link("set", index=index, mtu=gateway.mtu, state="up")
-        for address, next_hop in zip(addresses, gateway.addresses, strict=False):
-            family = family_of(address)
-            route.addr("replace", index=index, **_address_options(Address("eth0", address)))
-            route.neigh("replace", dst=next_hop, lladdr=gateway.mac, ifindex=index, state=NUD_PERMANENT)
-            route.route("replace", dst=f"{next_hop}/{family.bits}", oif=index, scope="link")
-            route.route("replace", dst=f"{family.unspecified}/0", gateway=next_hop, oif=index)
-        if gateway.loopback_cidr and IPV4.first(addresses):
-            sysctls.write("ipv4/conf/eth0/route_localnet", "1", needed=True)
-            route.route(
-                "replace", dst=gateway.loopback_cidr, gateway=gateway.addresses[0], oif=index, table=LOCAL_TABLE
-            )
+    index = _index_of("eth0")
+    has_ipv6 = bool(IPV6.first(addresses))
+    for name, value in POD_IPV6_SYSCTLS.items() if has_ipv6 else [("eth0/disable_ipv6", "1")]:
+        sysctls.write(f"ipv6/conf/{name}", value, needed=has_ipv6)
+    requests = [rtnetlink.set_up(LOOPBACK_INDEX), rtnetlink.set_up(index, gateway.mtu)]
+    for address, next_hop in zip(addresses, gateway.addresses, strict=False):
+        family = family_of(address)
+        requests += [
+            rtnetlink.set_address(index, Address("eth0", address)),
+            rtnetlink.set_neighbour(index, Neighbour("eth0", next_hop, gateway.mac)),
+            rtnetlink.set_route(index, f"{next_hop}/{family.bits}"),
+            rtnetlink.set_route(index, f"{family.unspecified}/0", next_hop),
+        ]
+    if gateway.loopback_cidr and IPV4.first(addresses):
+        sysctls.write("ipv4/conf/eth0/route_localnet", "1", needed=True)
+        requests.append(rtnetlink.set_route(index, gateway.loopback_cidr, gateway.addresses[0], LOCAL_TABLE))
+    with netlink.open_socket(socket.NETLINK_ROUTE) as channel:
+        for request in requests:
+            netlink.change(channel, request)
 
 
 def _has_link(name: str, mac: str) -> bool:
@@ -567,4 +564,6 @@ class _ignore_missing:  # noqa: N801 - reads as a verb in `with`
         pass
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> bool:
-        return isinstance(error, NetlinkError) and error.code in GONE
+        if isinstance(error, NetlinkError):
+            return error.code in GONE
+        return isinstance(error, OSError) and error.errno in GONE

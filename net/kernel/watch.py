@@ -1,8 +1,9 @@
 """Receives the kernel's notifications of network changes.
 
 Two netlink sockets: one reports changes of links, addresses, routes, routing rules and neighbours, the other new
-generations of nftables. A notification is only a hint to check: our own changes are reported too, and an overflow of the
-socket counts as a hint as well. Messages are read by their headers alone, because a start of fifty pods makes hundreds.
+generations of nftables. A notification is only a hint to check, and an overflow of the socket counts as one too. A check
+reads every pod's link, so the removal of a pod's own link and neighbours is no hint. Messages are read by their headers,
+because a start of fifty pods makes hundreds.
 """
 
 from __future__ import annotations
@@ -11,9 +12,25 @@ import asyncio
 import errno
 import socket
 import struct
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 
+from net.kernel import netlink
+from net.kernel.links import HostLinks
 from net.kernel.nft import NETLINK_NETFILTER, NEW_GENERATION
+from net.kernel.rtnetlink import (
+    IFF_UP,
+    NDA_DST,
+    NEIGHBOUR,
+    RTM_DELADDR,
+    RTM_DELLINK,
+    RTM_DELNEIGH,
+    RTM_DELROUTE,
+    RTM_DELRULE,
+    RTM_NEWADDR,
+    RTM_NEWLINK,
+    RTM_NEWROUTE,
+    RTM_NEWRULE,
+)
 from net.plan import ROUTE_PROTOCOL
 from net.policyrouting import LOCAL_TABLE
 
@@ -22,10 +39,7 @@ RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE = 0x100, 0x400
 RTMGRP_IPV4_RULE, RTMGRP_IPV6_RULE = 0x80, 0x40000
 NFNLGRP_NFTABLES = 7
 NETLINK_ADD_MEMBERSHIP = 1
-RTM_NEWLINK, RTM_DELLINK, RTM_NEWADDR, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH = 16, 17, 20, 21, 25, 29
-RTM_NEWROUTE, RTM_NEWRULE, RTM_DELRULE = 24, 32, 33
 REMOVALS = {RTM_DELLINK, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH, RTM_DELRULE}
-IFF_UP = 1
 BUFFER = 1 << 20  # bytes the kernel may queue for us: a bulk change of 1,000 Services fits
 
 
@@ -42,37 +56,40 @@ def open_sockets() -> tuple[socket.socket, socket.socket]:
     return routing, rules
 
 
-def headers(data: bytes) -> Iterator[tuple[int, int]]:
-    """Yield the type and offset of each netlink message in `data`."""
-    offset = 0
-    while offset + 16 <= len(data):
-        length, kind = struct.unpack_from("=IH", data, offset)
-        if length < 16:
-            return
-        yield kind, offset
-        offset += (length + 3) & ~3
+def links_disturbed(
+    data: bytes, own_links: Collection[int], watched: Collection[int] = (), removed: Collection[int | bytes] = ()
+) -> bool:
+    """Whether others removed something, the host got an address, a rule or a foreign route, or a link that we need changed.
 
-
-def links_disturbed(data: bytes, own_links: Collection[int], watched: Collection[int] = ()) -> bool:
-    """Whether something was removed, the host got an address, a rule or a foreign route, or a link that we need changed."""
-    for kind, offset in headers(data):
-        if kind in REMOVALS or kind == RTM_NEWRULE:
+    `removed` is `HostLinks.removed`.
+    """
+    for kind, body in netlink.messages(data):
+        if kind == RTM_NEWRULE or (kind in REMOVALS and not _is_own_removal(kind, body, removed)):
             return True
-        if kind == RTM_NEWROUTE and offset + 22 <= len(data):
-            table, protocol = struct.unpack_from("=BB", data, offset + 20)
+        if kind == RTM_NEWROUTE and len(body) >= 6:
+            table, protocol = struct.unpack_from("=BB", body, 4)
             if table != LOCAL_TABLE and protocol != ROUTE_PROTOCOL:
                 return True
-        if kind in (RTM_NEWLINK, RTM_NEWADDR) and offset + 28 <= len(data):
-            index, flags = struct.unpack_from("=iI", data, offset + 20)
+        if kind in (RTM_NEWLINK, RTM_NEWADDR) and len(body) >= 12:
+            index, flags = struct.unpack_from("=iI", body, 4)
             is_down = kind == RTM_NEWLINK and not flags & IFF_UP
             if is_down if index in own_links else kind == RTM_NEWADDR or index in watched:
                 return True
     return False
 
 
+def _is_own_removal(kind: int, body: bytes, removed: Collection[int | bytes]) -> bool:
+    if kind not in (RTM_DELLINK, RTM_DELNEIGH) or len(body) < NEIGHBOUR.size:
+        return False
+    (index,) = struct.unpack_from("=i", body, 4)
+    if index in removed:  # the link itself, or the bridge's forwarding entries for it
+        return True
+    return kind == RTM_DELNEIGH and dict(netlink.attributes(body[NEIGHBOUR.size :])).get(NDA_DST) in removed
+
+
 def rules_changed(data: bytes) -> bool:
     """Whether a transaction was committed."""
-    return any(kind == NEW_GENERATION for kind, _ in headers(data))
+    return any(kind == NEW_GENERATION for kind, _ in netlink.messages(data))
 
 
 class DriftWatch:
@@ -81,17 +98,18 @@ class DriftWatch:
     def __init__(
         self,
         sockets: tuple[socket.socket, socket.socket],
-        own_links: Callable[[], Collection[int]],
-        watched: Collection[int],
+        links: HostLinks,
         on_links: Callable[[], None],
         on_rules: Callable[[], None],
     ) -> None:
         self._sockets = sockets
         self._loop = asyncio.get_running_loop()
         routing, rules = sockets
-        self._loop.add_reader(
-            routing, self._read, routing, lambda data: links_disturbed(data, own_links(), watched), on_links
-        )
+
+        def is_disturbing(data: bytes) -> bool:
+            return links_disturbed(data, links.own_indexes(), links.watched, links.removed)
+
+        self._loop.add_reader(routing, self._read, routing, is_disturbing, on_links)
         self._loop.add_reader(rules, self._read, rules, rules_changed, on_rules)
 
     @staticmethod

@@ -18,6 +18,7 @@ import pytest
 from dnslib import QTYPE, DNSRecord
 
 from net.dns.nameserver import SO_RCVBUFFORCE
+from net.kernel import watch
 from net.kernel.links import NetworkError
 from net.plan import pod_link
 from tests.integration.net.packets import answering, tcp, udp
@@ -432,6 +433,42 @@ async def test_what_is_changed_by_hand_is_put_right_by_itself(unowned_tables, wo
             await until(all_well, f"damage {number} was not put right")
     await host.network.repair()
     assert await host.network.repair() == 0
+
+
+@pytest.mark.parametrize("leaving", [1, 3])
+async def test_detaching_pods_is_no_hint_of_drift_but_a_removal_by_hand_is(world, leaving):
+    host = world.hosts[0]
+    kept, *others = [await world.pod(host) for _ in range(1 + leaving)]
+    links = host.network._running.links
+    routing, rules = await world.in_netns(host.netns, watch.open_sockets)
+    rules.close()
+
+    def is_disturbed() -> bool:
+        received = b""
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                received += routing.recv(1 << 16)
+        assert received
+        return watch.links_disturbed(received, links.own_indexes(), links.watched, links.removed)
+
+    with routing:
+        await host.network._running.stop_watching(leave_dns=False)
+        await asyncio.gather(*(host.network.detach(pod.name) for pod in others))
+        assert not is_disturbed()
+        world.ip("neigh", "del", kept.address, "dev", "st-br0", netns=host.netns)
+        assert is_disturbed()
+        world.ip("link", "del", pod_link(kept.name), netns=host.netns)
+        assert is_disturbed()
+
+
+async def test_a_check_beside_a_pod_that_is_being_detached_finds_no_drift(world):
+    host = world.hosts[0]
+    pod = await world.pod(host)
+    await host.network.retain([pod.name])
+    keeper = host.network._links
+    with keeper.changing(keeper.attachments.pop(pod_link(pod.name))):
+        await host.network.retain([])
+        assert await host.network.repair() == 0
 
 
 async def test_agent_restart_keeps_pods_connected_and_reclaims_those_that_are_gone(world):
