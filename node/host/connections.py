@@ -57,6 +57,6 @@ async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket
 
 
 def _socket_in(netns: str, family: int) -> socket.socket:
-    """Create a socket in a network namespace. The calling thread stays there, so it must not belong to a pool."""
+    """Create a socket in a network namespace. The calling thread stays there, so call this with `in_thread`."""
     enter(netns)
     return socket.socket(family)

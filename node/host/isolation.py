@@ -10,9 +10,9 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from threading import Thread
 from typing import Any, Final, TypeVar
 
+from node.host import threads
 from steersman_common.process.cancellation import is_cancelled
 
 log = logging.getLogger(__name__)
@@ -49,7 +49,7 @@ async def keep_running(name: str, work: Callable[[], Awaitable[None]], sleep: Sl
 
 
 async def in_thread(function: Callable[..., T], *args: Any) -> T:
-    """Call a function in a dedicated thread, because it may block forever or change the thread's namespaces.
+    """Call a function in a thread that does nothing else meanwhile. It may block forever, or change its namespaces.
 
     The thread cannot delay the agent's exit. Cancelling the caller does not stop it.
 
@@ -77,7 +77,7 @@ async def in_thread(function: Callable[..., T], *args: Any) -> T:
         with suppress(RuntimeError):  # the loop is closed: nobody waits any more
             loop.call_soon_threadsafe(settle, *outcome)
 
-    Thread(target=work, name=name, daemon=True).start()
+    threads.submit(work)
     return await future
 
 

@@ -8,6 +8,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from node.host import threads
 from steersman_common.volumes.mountpoints import unescaped
 
 MS_RDONLY, MS_NOSUID, MS_NODEV, MS_NOEXEC, MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE, MS_SHARED = (
@@ -219,6 +220,7 @@ def mounts_of(device: int) -> list[Path]:
 
 def enter(namespace: str | Path) -> None:
     """Move the calling thread into the namespace at this path, with setns(2). Raises OSError."""
+    threads.retire()
     with open(namespace, "rb") as file:  # noqa: PTH123 - for its descriptor alone
         if _libc.setns(file.fileno(), 0) != 0:
             raise _errno_error(f"enter {namespace}")
@@ -226,5 +228,6 @@ def enter(namespace: str | Path) -> None:
 
 def unshare(flags: int) -> None:
     """Give the calling thread, not the whole process, new namespaces (CLONE_NEW…). Raises OSError."""
+    threads.retire()
     if _libc.unshare(flags) != 0:
         raise _errno_error("unshare")
