@@ -17,6 +17,7 @@ NO_DOCKER: Final = (
     "docker.sock is not mounted: no Docker Engine runs these containers, so programs such as Traefik, Portainer or "
     "Watchtower cannot see them"
 )
+_CHANGE_PLACEMENT: Final = "change `deploy.placement.constraints`, or label the node with `steer label node`"
 _NAME_THE_NODE: Final = "name its node with `deploy: {placement: {constraints: [node.hostname == NAME]}}`"
 
 
@@ -74,25 +75,36 @@ class BindMounts:
         earlier = current.node_of(path.path for path in paths) if current else None
         self._pod.node = _nodechoice.choose(self._site, [service], earlier)
         if self._pod.node is None and not _nodechoice.is_constrained(service):
-            self._lack_node(paths[0].path)
+            self._lack_node(service, paths[0].path)
 
-    def _lack_node(self, path: str) -> None:
-        self._pod.obstacles.append(f"{path} is a path of one node: {_NAME_THE_NODE}, or run `steer` on that node")
+    def _lack_node(self, service: Document, path: str) -> None:
+        if not _nodechoice.is_constrained(service):
+            self._pod.obstacles.append(f"{path} is a path of one node: {_NAME_THE_NODE}, or run `steer` on that node")
+        elif any(_nodechoice.allows(self._site, service, node) for node in self._site.nodes or ()):
+            self._pod.obstacles.append(
+                f"its directories are on one node, but its placement allows several: {_NAME_THE_NODE}"
+            )
+        else:
+            self._pod.obstacles.append(f"no node matches its placement constraints: {_CHANGE_PLACEMENT}")
 
     def _require(self, service: Document, path: str, node: str | None) -> None:
         if node is None or _nodechoice.allows(self._site, service, node):
             return
-        problem = "where the service may not run: change its placement"
-        if node not in (self._site.nodes or ()):
-            problem = "which has left the cluster: join it again, or restore the data from a backup"
-        self._pod.obstacles.append(f"{path} is on node {node}, {problem}, or mount another path")
+        if node in (self._site.nodes or ()):
+            obstacle = f"its files are on node {node}, where the service may not run: {_CHANGE_PLACEMENT}"
+        else:
+            obstacle = (
+                f"{path} is on node {node}, which has left the cluster: join it again, restore the data from a backup, "
+                "or mount another path"
+            )
+        self._pod.obstacles.append(obstacle)
 
     def _add_directory(self, use: Use, directory: Directory) -> None:
         origin = directory.origin
         if origin is None and directory.existing is None:
             _add_host_path(self._pod, use, {"path": use.path})  # for `convert`, which only warns
             if self._site.nodes is not None:
-                self._lack_node(use.path)
+                self._lack_node(use.definition, use.path)
             else:
                 self._pod.obstacles.append(
                     f"{use.source} needs a PersistentVolume on its node: {_binds.ONLY_ADMINISTRATORS}"

@@ -6,10 +6,12 @@ import hashlib
 import os
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from steersman_cli.compose.conversion.origins import InPlace
-from steersman_cli.compose.loading.project import Project
+
+if TYPE_CHECKING:  # `compose ps` starts sooner without the loader
+    from steersman_cli.compose.loading.project import Project
 
 BIND_SOURCE: Final = "compose.steersman.io/bind-source"  # annotation of a claim: the directory that it stands for
 # Annotation of a claim: the directory that it has adopted, as NODE:PATH.

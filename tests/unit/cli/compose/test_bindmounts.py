@@ -186,6 +186,12 @@ def test_from_elsewhere_a_path_of_one_of_several_nodes_needs_a_constraint(shop, 
     assert [*placed.origins.values(), tie_of(placed)] == (["b"] if read_only else [InPlace("b", "/srv/films"), None])
 
 
+def test_a_constraint_that_no_node_matches_is_reported_once(shop):
+    placement = {"placement": {"constraints": ["node.labels.data == true"]}}
+    services = {"app": {"volumes": [bind("/mnt/data"), bind("/mnt/logs", "/logs")], "deploy": placement}}
+    assert converted(shop, services, node="a").obstacles["app"].count("no node matches its placement") == 1
+
+
 def test_a_device_ties_its_service_like_a_path(shop):
     services = {"app": {"devices": [{"source": "/dev/dri"}]}}
     assert tie_of(converted(shop, services, node="b")) == "b"
@@ -194,7 +200,7 @@ def test_a_device_ties_its_service_like_a_path(shop):
 
 def test_a_service_that_may_not_run_where_its_directory_is_cannot_start(shop):
     conversion = converted(shop, {"app": {"volumes": [bind(shop / "data")], **ON_B}}, node="a")
-    assert "is on node a, where the service may not run" in conversion.obstacles["app"]
+    assert "are on node a, where the service may not run" in conversion.obstacles["app"]
 
 
 def test_a_service_that_shares_a_claim_with_a_tied_one_is_tied_too(shop):
