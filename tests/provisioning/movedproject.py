@@ -43,6 +43,7 @@ services:
     volumes:
       - ./worker.sh:/worker.sh:ro
       - ./media/downloads:/downloads
+      - ./media/index:/index:ro
   db:
     image: postgres:17-alpine
     restart: always
@@ -113,6 +114,7 @@ DATA = {
     "a read-only directory": ("web", f"set -- /etc/nginx/conf.d; {LIST_FILES}"),
     "a directory": ("web", f"set -- /media; {LIST_FILES}"),
     "a nested directory": ("worker", f"set -- /downloads; {LIST_FILES}"),
+    "a nested file": ("worker", "stat -c '%u:%g %a' /index; cat /index"),
     "a directory outside the project": ("web", f"set -- /library; {LIST_FILES}"),
     "single files": ("web", SINGLE_FILES),
     "PostgreSQL": ("db", f"{SQL} 'select * from orders order by 1'; stat -c '%u:%g %a' /var/lib/postgresql/data"),
@@ -132,7 +134,7 @@ def prepare_server(admin: Administrator, host: Host, scratch: Path) -> None:
     site.on(host, f"docker load --input {give(site, host, 'images.tar', (scratch / 'images.tar').read_bytes())}")
     site.on(host, f"usermod --append --groups docker {USER}")
     check_out(admin, host)
-    site.on(host, f"install -d -o 33 -g 33 -m 2775 {DIRECTORY}/media/downloads")
+    site.on(host, f"install -d -o 33 -g 33 -m 2775 {DIRECTORY}/media/downloads; touch {DIRECTORY}/media/index")
 
 
 def check_out(admin: Administrator, host: Host) -> None:
@@ -177,6 +179,7 @@ class Project:
         for directory in ("/media", "/library"):
             self.inside("web", f"set -e -- {order}; cd {directory}; {WRITE_FILES}")
         self.inside("web", f"set -e -- {order}; cd /uploads; chown 33:33 .; chmod 750 .; {WRITE_FILES}")
+        self.inside("web", f"echo {order} >>/media/index")
         self.inside("worker", f"echo {order} >/downloads/{order}")
 
     def data(self) -> dict[str, str]:
