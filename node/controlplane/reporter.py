@@ -4,6 +4,9 @@ Changes are batched for a short window (shorter for urgent ones), and a report c
 report is in flight at a time, so a slow control plane gets larger reports instead of more. An acknowledged status is not
 sent again in the same session. An unacknowledged report is resent in the next session. Events are sent in separate
 reports and never delay a status.
+
+A pod's intermediate state is held back at first, also while other pods are reported. So a pod that starts or stops
+quickly costs the control plane one status write.
 """
 
 from __future__ import annotations
@@ -14,9 +17,11 @@ from dataclasses import dataclass
 
 from node.metrics import NodeMetrics
 from steersman.v1 import node_pb2
+from steersman_common.process.cancellation import cancel_and_wait
 
 URGENT_WINDOW_S = 0.015  # for readiness changes and exits: batches simultaneous changes without a visible delay
-PLAIN_WINDOW_S = 0.25  # for intermediate states, which are usually replaced before anyone reads them
+PLAIN_WINDOW_S = 0.25  # for all other changes
+HOLD_S = 0.75  # an intermediate state first waits between once and twice this long for the state that replaces it
 REFUSED_WINDOW_S = 5.0  # replaces the plain window while the store is full, or the node's status is refused
 EVENT_WINDOW_S = 1.0  # events are not urgent, and larger batches cost less
 MAX_EVENTS = 200  # the most events in one report
@@ -53,6 +58,8 @@ class Reporter:
         self._metrics = metrics
         self._sleep = sleep
         self._dirty: dict[str, None] = {}
+        self._held: dict[str, None] = {}
+        self._has_held = asyncio.Event()
         self._urgent = asyncio.Event()
         self._has_changes = asyncio.Event()
         self._acknowledged: dict[str, tuple[bytes, bool]] = {}  # what the control plane acknowledged, by uid
@@ -74,11 +81,18 @@ class Reporter:
     # --- changes to report ---
 
     def changed(self, uid: str, urgent: bool) -> None:
-        """Queue a pod's status."""
+        """Queue a pod's status. Unless it is urgent, it counts as an intermediate state."""
+        if urgent:
+            self._queue(uid)
+            self._urgent.set()
+        elif uid not in self._dirty:
+            self._held[uid] = None
+            self._has_held.set()
+
+    def _queue(self, uid: str) -> None:
+        self._held.pop(uid, None)
         self._dirty[uid] = None
         self._has_changes.set()
-        if urgent:
-            self._urgent.set()
 
     def node_changed(self, status: bytes) -> None:
         """Queue the node's status as urgent."""
@@ -105,12 +119,13 @@ class Reporter:
     def forget(self, uid: str) -> None:
         """Drop the state of a pod that is gone from the node and the API."""
         self._dirty.pop(uid, None)
+        self._held.pop(uid, None)
         self._acknowledged.pop(uid, None)
         self._unacknowledged.pop(uid, None)
 
     def is_idle(self) -> bool:
         """Whether no status waits to be sent or acknowledged."""
-        return not self._has_changes.is_set() and self._can_send.is_set()
+        return not self._held and not self._has_changes.is_set() and self._can_send.is_set()
 
     # --- sessions ---
 
@@ -175,6 +190,24 @@ class Reporter:
 
     async def run(self, observe: Observe) -> None:
         """Report statuses until cancelled."""
+        releasing = asyncio.create_task(self._release_held(), name="held statuses")
+        try:
+            await self._send_reports(observe)
+        finally:
+            await cancel_and_wait(releasing)
+
+    async def _release_held(self) -> None:
+        while True:
+            await self._has_held.wait()
+            waiting = list(self._held)
+            await self._sleep(HOLD_S)
+            for uid in waiting:
+                if uid in self._held:
+                    self._queue(uid)
+            if not self._held:
+                self._has_held.clear()
+
+    async def _send_reports(self, observe: Observe) -> None:
         while True:
             await self._has_changes.wait()
             await self._can_send.wait()

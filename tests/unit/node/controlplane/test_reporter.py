@@ -102,13 +102,32 @@ async def test_what_was_acknowledged_is_not_sent_again_until_a_new_session(desk:
     assert len(desk.link.sent) == 2
 
 
-async def test_intermediate_states_wait_longer_than_urgent_ones(desk: Desk) -> None:
-    desk.set("p", b"1", urgent=False)
-    await desk.time.advance(0.1)
-    assert desk.link.sent == []
-    desk.set("q", b"1")
+async def test_an_intermediate_state_is_not_reported_if_the_next_state_follows_soon(desk: Desk) -> None:
+    desk.set("slow", b"creating", urgent=False)
+    desk.set("quick", b"running")
+    await desk.time.advance(0.5)
+    desk.ack()
+    desk.set("slow", b"running")
     await desk.time.advance(0.02)
-    assert len(desk.link.sent[0].pods) == 2
+    desk.ack()
+    await desk.time.advance(5)
+    assert [[pod.status_json for pod in report.pods] for report in desk.link.sent] == [[b"running"], [b"running"]]
+
+
+async def test_an_intermediate_state_that_lasts_is_reported_however_often_pods_change(desk: Desk) -> None:
+    for step in range(20):
+        desk.set("slow", b"pulling %d" % step, urgent=False)
+        desk.set("busy", b"%d" % step)
+        await desk.time.advance(0.1)
+        desk.ack()
+    assert "slow" in {pod.uid for report in desk.link.sent for pod in report.pods}
+
+
+async def test_the_reporter_is_not_idle_while_it_holds_a_state(desk: Desk) -> None:
+    desk.set("p", b"first", urgent=False)
+    assert not desk.reporter.is_idle()
+    assert await deliver(desk) == ["first"]
+    assert desk.reporter.is_idle()
 
 
 async def test_without_a_session_nothing_is_lost(desk: Desk) -> None:
