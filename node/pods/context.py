@@ -30,6 +30,7 @@ class PodContext(Protocol):
     document: bytes
     local: PodLocal
     host: PodHost
+    assigned_at: float  # when this worker got the pod, on the monotonic clock
     sandbox: rt.Sandbox | None
     start_count: StartCount
     turns: Turns

@@ -20,6 +20,7 @@ class ContainerImages:
         self._pod = container.pod
         self._host = container.pod.host
         self._event = container.event
+        self._arrived: float | None = container.pod.assigned_at  # None after the first request
         self.requested = container.spec.image  # the image that was last asked for: the container's, or a volume's
 
     async def prepare_volumes(self) -> None:
@@ -44,7 +45,8 @@ class ContainerImages:
         """Return an image, after pulling it if the pull policy requires that. Raises RuntimeFailure."""
         host, self.requested = self._host, name
         secrets = pull_secrets(self._pod.pod, name, host.assignments.secrets)
-        user = rt.ImageUser(self._pod.pod.namespace, secrets, self._container.local.image_id)
+        user = rt.ImageUser(self._pod.pod.namespace, secrets, self._container.local.image_id, self._arrived)
+        self._arrived = None
         present = await host.runtime.image(name, user)
         if present is not None and policy != "Always" and not await host.runtime.is_outdated(name, user):
             self._event("Pulled", f'Container image "{name}" already present on machine')

@@ -62,7 +62,7 @@ from steersman_common.kubelet.amounts import allocated_pod, record_initial_amoun
 from steersman_common.kubelet.phase import has_finished, outcome
 from steersman_common.kubelet.rejections import READMISSION_S, back_off_message
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
+from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal, Running
 from steersman_common.kubelet.status import REJECTED, pod_status, record_transitions
 from steersman_common.pods import handover, stopping
 from steersman_common.pods.containeroptions import valid_options_of
@@ -93,9 +93,9 @@ class PodWorker:
         host.allocations.give(self.pod)
         self.sandbox: rt.Sandbox | None = None
         self.torn_down = False  # true once only the pod's checkpoint and logs remain
-        self._assigned_at = host.clock.monotonic()
+        self.assigned_at = host.clock.monotonic()
         self._adopted = local is not None
-        self._containers = ContainerGroup(self, None if self._adopted else self._assigned_at)
+        self._containers = ContainerGroup(self, None if self._adopted else self.assigned_at)
         self.turns = Turns()
         self._stop = asyncio.Event()
         if self.local.stop is not None:  # the previous worker had begun to stop the pod
@@ -240,7 +240,13 @@ class PodWorker:
         self.host.owners.update(self)
         self.save()
         self.turns.notify()
-        self.host.report(self.pod.uid, urgent)
+        self.host.report(self.pod.uid, urgent and not self._awaits_only_cleanup())
+
+    def _awaits_only_cleanup(self) -> bool:
+        """Whether the pod is deleted and its containers have exited, so that its final status is about to follow."""
+        if not self.pod.deleting or self.torn_down:
+            return False
+        return not any(isinstance(container.state, Running) for container in self.local.every())
 
     def save(self) -> None:
         record_transitions(self.pod, self.local, rfc3339(self.host.clock.now()))
@@ -406,7 +412,7 @@ class PodWorker:
 
     def _volume_waits(self, error: VolumeWaits) -> None:
         """Report a long wait for a volume. Fail a pod that has never started if the node stays at its attach limit."""
-        waited_s = self.host.clock.monotonic() - self._assigned_at
+        waited_s = self.host.clock.monotonic() - self.assigned_at
         if isinstance(error, AttachLimitExceeded) and waited_s > ATTACH_LIMIT_WAIT_S and not self.local.sandbox_ready:
             self._reject("VolumeAttachmentLimitExceeded", f"Node has reached its volume attachment limit: {error}")
         elif waited_s > VOLUME_WAIT_S:

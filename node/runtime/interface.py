@@ -100,11 +100,14 @@ class ImageUser:
     Attributes:
         secrets: its logins for the image's registry.
         last_run: `Image.repo_digest` of the container's previous instance. A container can always restart from that image.
+        arrived: when the pod reached this node (monotonic), if this is its first request. It must see every image that
+            was built before then. None means before now.
     """
 
     namespace: str = ""
     secrets: tuple[PullSecret, ...] = ()
     last_run: str = ""
+    arrived: float | None = None
 
 
 NO_POD = ImageUser()

@@ -36,6 +36,7 @@ FIND_S = 10.0  # the lookup timeout for a pull; an election takes a second or tw
 CHECK_S = 3.0  # the lookup timeout for an image that the node already has
 SILENT_S = 30.0  # after a check times out, containers start without checks for this long
 KEEP_S = 10.0  # how long an idle connection stays open; a handshake costs more than ten lookups
+SHARE_S = 5.0  # how long an answer serves the pods that had arrived before its lookup
 MAX_IDLE = 4  # idle connections; pods that start together look up two names for each image
 SERVED_NAME = "kubernetes"  # the TLS server name, which every member's certificate contains
 
@@ -85,7 +86,7 @@ class ClusterImages:
         self._tls = tls
         self._clock = clock
         self._entropy = entropy
-        # By image name; an entry lives while a caller waits for it.
+        # By image name; an entry lives while a caller waits for it, and for SHARE_S after an answer.
         self._lookups: WeakValueDictionary[str, _Lookup] = WeakValueDictionary()
         self._silent_until: float | None = None
         self._idle: dict[Client, asyncio.TimerHandle] = {}  # the clients that responded, the latest last
@@ -159,22 +160,23 @@ class ClusterImages:
                 idle.close()
         return clients + [Client(Endpoint(url, tls=lambda: tls, server_name=SERVED_NAME, direct=True)) for url in urls]
 
-    async def lacks(self, reference: Reference) -> bool:
+    async def lacks(self, reference: Reference, since: float | None = None) -> bool:
         """Whether the cluster confirms that it has no such image. False if it does not respond."""
-        return await self.newest(reference) is None and self._silent_until is None
+        return await self.newest(reference, since) is None and self._silent_until is None
 
-    async def newest(self, reference: Reference) -> Manifest | None:
+    async def newest(self, reference: Reference, since: float | None = None) -> Manifest | None:
         """Return an image's current manifest, or None if the cluster lacks the image or does not respond.
 
-        Concurrent callers share one lookup.
+        The answer is from a lookup that began at `since` or later, by default now. So pods that arrive together share one.
         """
-        name, arrived = str(reference), self._clock.monotonic()
+        name = str(reference)
+        since = self._clock.monotonic() if since is None else since
         lookup = self._lookups.setdefault(name, _Lookup())
         async with lookup.lock:
             now = self._clock.monotonic()
             if self._silent_until is not None and now < self._silent_until:
                 return None
-            if lookup.asked_at < arrived:
+            if lookup.asked_at < since:
                 try:
                     source = await self.find(reference, CHECK_S)
                 except RegistryError as error:
@@ -184,6 +186,7 @@ class ClusterImages:
                         self._silent_until = self._clock.monotonic() + SILENT_S
                     return None
                 lookup.asked_at, lookup.answer = now, source.top if source is not None else None
+                asyncio.get_running_loop().call_later(SHARE_S, lambda: lookup)  # keeps the entry alive
         return lookup.answer
 
 

@@ -228,7 +228,7 @@ class Images:
             image is not None
             and namespaced is not None
             and self._cluster is not None
-            and not await self._cluster.lacks(namespaced)
+            and not await self._cluster.lacks(namespaced, user.arrived)
         ):
             return image
         image = self._known.get(str(ref))
@@ -240,7 +240,7 @@ class Images:
         if self._cluster is None or ref.digest:
             return False
         namespaced = reference.in_namespace(ref, user.namespace)
-        if namespaced is not None and (newest := await self._cluster.newest(namespaced)) is not None:
+        if namespaced is not None and (newest := await self._cluster.newest(namespaced, user.arrived)) is not None:
             known = self._known.get(str(namespaced))
             return known is None or known.digest != newest.digest
         known = self._known.get(str(ref))
@@ -249,7 +249,7 @@ class Images:
         is_stand_in = self._origins[known.name] is Origin.STAND_IN
         if is_stand_in and not self._settings.offline:
             return True
-        newest = await self._cluster.newest(ref)
+        newest = await self._cluster.newest(ref, user.arrived)
         return newest is not None and newest.digest != known.digest and (is_stand_in or not newest.is_stand_in)
 
     def list(self) -> list[Image]:

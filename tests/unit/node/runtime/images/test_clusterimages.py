@@ -59,6 +59,16 @@ async def test_pods_that_start_together_share_a_lookup_and_later_ones_ask_again(
     assert await images.newest(WEB) == "second"
 
 
+async def test_an_answer_serves_only_the_pods_that_had_arrived_before_its_lookup():
+    images = Counting("first")
+    arrived = images.clock.monotonic()
+    assert await images.newest(WEB, arrived) == "first"
+    images.answer = "second"
+    images.clock.advance(1)
+    assert await images.newest(WEB, arrived) == "first"
+    assert await images.newest(WEB, arrived + 0.5) == "second"
+
+
 async def test_a_silent_cluster_delays_only_the_first_restart():
     images = Counting(RegistryError("no answer"))
     assert await asyncio.gather(*(images.newest(WEB) for _ in range(5))) == [None] * 5
