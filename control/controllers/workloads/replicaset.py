@@ -57,6 +57,9 @@ from steersman.types.apps import ReplicaSetStatus
 from steersman_common.pods import exits, handover, stopping
 
 NAME = "replicaset-controller"
+STARTING_DELAY_S = (
+    0.5  # while pods start, one status covers all that become ready in this time; the last is not delayed
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,8 +220,11 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         self._deployments = context.cache(Deployment)
 
     def watch(self, enqueue: Enqueue) -> None:
+        def pod_changed(key: NamespacedName, cause: int, after: float = 0.0) -> None:
+            enqueue(key, cause, STARTING_DELAY_S if self._only_waits_for_pods(key) else after)
+
         enqueue_changed(self._sets, enqueue)
-        self._pods.watch(enqueue)
+        self._pods.watch(pod_changed)
 
         def deployment_changed(old: Deployment | None, new: Deployment | None) -> None:
             if new is not None and _is_stopped(old) != _is_stopped(new):
@@ -226,6 +232,23 @@ class ReplicaSetController(Controller[NamespacedName, View]):
                     enqueue((rs.namespace, rs.name), new.metadata.revision)
 
         self._deployments.subscribe(deployment_changed)
+
+    def _only_waits_for_pods(self, key: NamespacedName) -> bool:
+        """Whether all pods exist, more of them have yet to become ready, and no rolling update waits for each one."""
+        rs = self._sets.get(*key)
+        if rs is None:
+            return False
+        states = self._counts.of(rs, times=False)
+        if _count_superseded(states) or not _count_active(states) == rs.status.replicas == rs.spec.replicas:
+            return False
+        ready = sum(number for state, number in states.items() if state.active and state.ready)
+        if not rs.status.ready_replicas <= ready < rs.spec.replicas:
+            return False
+        return not any(sibling.spec.replicas for sibling in self._with_siblings(rs) if sibling.uid != rs.uid)
+
+    def _with_siblings(self, rs: ReplicaSet | ReplicationController) -> Sequence[Any]:
+        owner = rs.metadata.controller
+        return self._sets.by_index("owner", owner.uid) if owner is not None else [rs]
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
         rs = self._sets.get(*key)
@@ -249,11 +272,9 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         return any(not selector.matches(dict(labels)) for labels in {state.labels for state in states})
 
     def _pods_by_node(self, rs: ReplicaSet | ReplicationController) -> Mapping[str, int]:
-        owner = rs.metadata.controller
-        related = self._sets.by_index("owner", owner.uid) if owner is not None else [rs]
         return Counter(
             pod.spec.node_name
-            for sibling in related
+            for sibling in self._with_siblings(rs)
             for pod in self._pods.controlled_by(sibling.uid)
             if pod.active and pod.spec.node_name
         )

@@ -211,3 +211,19 @@ async def test_a_custom_owner_without_a_scale_has_no_size(pod, answer, scales):
     assert (await cluster.view("b")).scales == scales
     with pytest.raises(ApiError):
         await cluster.view("b")
+
+
+@pytest.mark.parametrize(
+    ("ready_before", "ready_now", "old_replicas", "is_delayed"),
+    [(0, 1, 0, True), (2, 3, 0, False), (2, 1, 0, False), (0, 1, 2, False)],
+    ids=["more will follow", "the last pod", "a pod fails", "a rolling update"],
+)
+def test_a_replica_set_gathers_only_the_readiness_that_nobody_waits_for(
+    deployment, replica_set, pod, ready_before, ready_now, old_replicas, is_delayed
+):
+    meta = {"ownerReferences": owned_by(deployment())}
+    rs = replica_set("new", replicas=3, meta=meta, status={"replicas": 3, "readyReplicas": ready_before})
+    pods = [pod(f"p{number}", owner=rs, ready=number < ready_now) for number in range(3)]
+    cluster = Watched(replicaset.ReplicaSetController, rs, replica_set("old", replicas=old_replicas, meta=meta), *pods)
+    assert cluster.woken_by(pods[0]) == ["new"]
+    assert [after for *_, after in cluster.queued] == [replicaset.STARTING_DELAY_S if is_delayed else 0]
