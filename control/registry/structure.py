@@ -19,11 +19,12 @@ from control.registry.codec import copy
 from control.registry.context import IGNORE, STRICT
 from control.registry.emptiness import Emptiness
 from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, at, format_value
-from control.registry.schemas import INT_RANGE, Check, Schema
+from control.registry.schemas import CANONICAL_TIME, INT_RANGE, Check, Schema
 from steersman import quantity
 from steersman.clock import parse_time, rfc3339, rfc3339_micro
 
 QUANTITY_PATTERN = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"  # as Kubernetes' message quotes it
+_is_canonical_time = re.compile(CANONICAL_TIME).fullmatch
 _has_microseconds = re.compile(r":[0-9]{2}[.,][0-9]{6}[Z+-]").search
 
 
@@ -80,7 +81,7 @@ class _Normalizer:
     def value(self, schema: Schema, value: Any, path: str) -> Any:
         """Return the value, normalized to the schema."""
         match schema.type:
-            case "string" if isinstance(value, str):  # first, because most values are strings
+            case "string" if isinstance(value, str):
                 return value
             case "object":
                 return self.object(schema, value, path)
@@ -95,16 +96,16 @@ class _Normalizer:
     def object(self, schema: Schema, value: Any, path: str) -> dict[str, Any]:
         if not isinstance(value, dict):
             raise _type_error(schema, value, path)
-        for name in list(value):
+        for name, member in list(value.items()):
             field = schema.fields.get(name)
             if field is None:
                 self.unknown.append(at(path, name))
                 del value[name]
-            elif value[name] is None:
+            elif member is None:
                 if field.emptiness is not Emptiness.WRITTEN or field.zero is not None:
                     del value[name]
-            else:
-                normalized = value[name] = self.value(field.schema, value[name], at(path, name))
+            elif not (member and type(member) is str and field.schema.type == "string"):  # most values, and normal
+                normalized = value[name] = self.value(field.schema, member, at(path, name))
                 if not normalized and field.emptiness is Emptiness.OMITTED:
                     del value[name]
                 elif normalized == [] and field.emptiness is Emptiness.WRITTEN:
@@ -167,6 +168,8 @@ def _scalar(schema: Schema, value: Any, path: str) -> Any:
 
 
 def _time(schema: Schema, text: str, path: str) -> str:
+    if schema.type == "time" and _is_canonical_time(text):
+        return text
     try:
         moment = parse_time(text)
     except ValueError:
