@@ -10,6 +10,7 @@ mounts only /var/log could not follow them. Pods run without these paths, so fai
 from __future__ import annotations
 
 import logging
+import os
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -90,9 +91,10 @@ def remove_dangling_links(logs_dir: Path, pod: str = "") -> None:
     links_dir = _links_dir(logs_dir)
     if not links_dir.is_dir():
         return
-    for path in links_dir.iterdir():
-        if not path.name.startswith(pod[:MAX_STEM]):
+    for name in os.listdir(links_dir):  # noqa: PTH208 - builds no Path for the links of other pods
+        if not name.startswith(pod[:MAX_STEM]):
             continue
+        path = links_dir / name
         with suppress(OSError):
             file = logs_dir.joinpath(*path.readlink().parts[-3:])
             # The file is missing for a moment while it is rotated.

@@ -23,6 +23,8 @@ def normalized(path: str) -> str:
 
 def unescaped(point: str) -> str:
     """Decode the escapes in a path from /proc/self/mountinfo or /etc/fstab."""
+    if "\\" not in point:  # a full node's mount table has a thousand paths
+        return point
     return re.sub(r"\\([0-7]{3})", lambda escape: chr(int(escape[1], 8)), point)
 
 

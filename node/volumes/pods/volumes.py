@@ -321,14 +321,29 @@ class Volumes:
         self._served.tear_down(uid)
         self._kubelet_paths.remove_pod(uid)
         for directory in (self._root / uid / PARTS, self._root / uid / VOLUMES):
-            if not strictpath.exists(directory):
-                continue
-            for point in kernel.mounts_below(directory):
-                with suppress(OSError):
-                    kernel.unmount(point)
-            if remaining := kernel.mounts_below(directory):
-                raise ConfigError(f"{remaining[0]} is still mounted, so the pod's files were not deleted: unmount it")
-            shutil.rmtree(directory, ignore_errors=True)
+            if strictpath.exists(directory):
+                _remove_tree(directory)
+
+
+def _remove_tree(directory: Path) -> None:
+    """Unmount everything below a directory, and delete it. Raises ConfigError if a mount remains.
+
+    The mount table grows with the node, so it is read only if files are left to delete.
+    """
+    for entry in list(directory.iterdir()):
+        with suppress(OSError):
+            kernel.unmount(entry)
+            entry.rmdir()
+    with suppress(OSError):
+        directory.rmdir()
+        return
+    if points := kernel.mounts_below(directory):
+        for point in points:
+            with suppress(OSError):
+                kernel.unmount(point)
+        if remaining := kernel.mounts_below(directory):
+            raise ConfigError(f"{remaining[0]} is still mounted, so the pod's files were not deleted: unmount it")
+    shutil.rmtree(directory, ignore_errors=True)
 
 
 def _setup_error(volume: Volume, error: Exception) -> VolumeError:

@@ -77,7 +77,8 @@ def test_nothing_is_deleted_while_a_mount_remains(disk):
         directory.mkdir(parents=True)
     (storage / "orders").write_text("1")
     mounts.mount(str(storage), scratch / "remote", flags=mounts.MS_BIND)
-    mounts.mount_tmpfs(scratch)  # hides the first mount, so one pass cannot unmount it
+    for _ in range(2):
+        mounts.mount_tmpfs(scratch)  # these hide the first mount, so one teardown cannot unmount it
     volumes = Volumes(disk.folder / "pods")
 
     with pytest.raises(ConfigError, match="remote is still mounted"):
