@@ -293,7 +293,7 @@ class Agent:
         difference = parts.assignments.apply(changes)
         parts.data_plane.changed(difference, synced=changes.synced)  # first: a new pod waits for the network's rules
         if difference.pods or changes.synced:
-            parts.workers.follow()
+            parts.workers.follow(None if changes.synced else difference.pods)
         parts.workers.surroundings_changed(difference)
         if difference.volumes:
             parts.failover_receiver.wake()

@@ -8,7 +8,7 @@ running.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -94,21 +94,22 @@ class PodWorkers(Mapping[str, PodWorker]):
                     "cannot adopt pod %s from its checkpoint, waiting for the control plane to send it again", uid
                 )
 
-    def follow(self) -> None:
-        """Start, update and stop workers to match the assignments."""
+    def follow(self, changed: Collection[str] | None = None) -> None:
+        """Start, update and stop workers to match the assignments. `changed` has the keys to update, by default all."""
         assignments = self._host.assignments
         needs_retry = False
-        for action in plan(assignments.pods, self._workers, synced=assignments.synced):
+        for action in plan(assignments.pods, self._workers, synced=assignments.synced, changed=changed):
             try:
                 self._execute(action)
             except Exception as error:
                 needs_retry = True
                 self._record_failure(self._workers[action.uid].pod if isinstance(action, Kill) else action.pod, error)
-        assigned = {pod.uid for pod in assignments.pods.values()}
-        self._waiting &= assigned
-        for uid in [uid for uid in self._gone if uid not in assigned]:
-            del self._gone[uid]
-            self._reporter.forget(uid)
+        if self._waiting or self._gone:
+            assigned = {pod.uid for pod in assignments.pods.values()}
+            self._waiting &= assigned
+            for uid in self._gone.keys() - assigned:
+                del self._gone[uid]
+                self._reporter.forget(uid)
         if needs_retry:
             self._retry_later(self.follow)
 

@@ -287,25 +287,30 @@ class ReportGone:
 Action = Start | Update | Kill | ReportGone
 
 
-def plan(assigned: Mapping[str, Pod], running: Collection[str], *, synced: bool) -> list[Action]:
+def plan(
+    assigned: Mapping[str, Pod], running: Collection[str], *, synced: bool, changed: Collection[str] | None = None
+) -> list[Action]:
     """Return the actions that make exactly the assigned pods run.
 
     Args:
         assigned: the assigned pods by key.
         running: uids of the pods that are here, running or finished but not cleaned up.
         synced: whether `assigned` is complete; before that, nothing is killed for being absent.
+        changed: the keys of the pods that need an Update if they are running; by default all.
     """
     actions: list[Action] = []
-    assigned_by_uid: dict[str, Pod] = {pod.uid: pod for pod in assigned.values()}
+    keys_by_uid = {pod.uid: key for key, pod in assigned.items()}
     if synced:
         actions += [
             Kill(uid, "it is no longer assigned to this node: it was deleted, or replaced by a pod with the same name")
             for uid in running
-            if uid not in assigned_by_uid
+            if uid not in keys_by_uid
         ]
-    for uid, pod in assigned_by_uid.items():
+    for uid, key in keys_by_uid.items():
+        pod = assigned[key]
         if uid in running:
-            actions.append(Update(pod))
+            if changed is None or key in changed:
+                actions.append(Update(pod))
         elif pod.deleting:
             actions.append(ReportGone(pod))
         elif not pod.finished:

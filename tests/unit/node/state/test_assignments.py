@@ -78,6 +78,12 @@ def test_another_pod_of_the_same_name_replaces_the_first(pod: Any) -> None:
     assert names(plan({second.key: second}, {"uid-a"}, synced=True)) == [("Kill", "uid-a"), ("Start", "a")]
 
 
+def test_only_changed_pods_are_updated_but_all_are_started_or_killed(pod: Any) -> None:
+    pods = {each.key: each for each in map(Pod.from_dict, (pod("same"), pod("changed"), pod("new")))}
+    actions = plan(pods, {"uid-same", "uid-changed", "uid-gone"}, synced=True, changed={"default/changed"})
+    assert names(actions) == [("Kill", "uid-gone"), ("Update", "changed"), ("Start", "new")]
+
+
 def test_finished_pods_are_not_started_and_absent_deleted_ones_are_reported(pod: Any) -> None:
     finished = Pod.from_dict(pod("done") | {"status": {"phase": "Succeeded"}})
     deleting = Pod.from_dict(pod("going", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"}))
