@@ -146,6 +146,13 @@ def unmount(target: str | Path, *, lazily: bool = True) -> None:
         raise _errno_error(f"unmount {target}")
 
 
+def unmount_all(target: str | Path) -> None:
+    """Unmount lazily, also the mounts that the top one hides. Raises OSError."""
+    while _libc.umount2(os.fsencode(target), MNT_DETACH) == 0:
+        pass
+    unmount(target)  # reports why the last attempt failed, unless nothing was left
+
+
 def remove_mount_points(directory: Path) -> None:
     """Unmount a directory's entries, and remove them and the directory, if it exists. Raises OSError.
 

@@ -90,7 +90,7 @@ class KubeletPaths:
         self.add_pod(uid)
         place = self._pods / uid / "volumes" / relative
         try:
-            kernel.unmount(place)
+            kernel.unmount_all(place)
             place.mkdir(parents=True, exist_ok=True)
             kernel.mount(str(source), place, flags=kernel.MS_BIND)
             kernel.mount("none", place, flags=kernel.MS_SLAVE)  # unmounting it must not affect mounts in the source
@@ -105,7 +105,7 @@ class KubeletPaths:
             directory = self._pods / uid / "volumes" / f"{PREFIX}{plugin}"
             try:
                 for place in directory.iterdir():
-                    kernel.unmount(place)
+                    kernel.unmount_all(place)
                     place.rmdir()  # also detaches the mount's copies in containers' mount namespaces
                 directory.rmdir()
             except FileNotFoundError:

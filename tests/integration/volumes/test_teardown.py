@@ -9,6 +9,7 @@ import pytest
 
 from node.host import mounts
 from node.volumes.diskimages import loopdevices
+from node.volumes.pods.kubeletpaths import KubeletPaths
 from node.volumes.pods.volumes import Volumes
 from steersman_common.kubelet.sources import ConfigError
 
@@ -87,3 +88,16 @@ def test_nothing_is_deleted_while_a_mount_remains(disk):
 
     assert (storage / "orders").exists()
     assert not scratch.exists()
+
+
+def test_stacked_mounts_leave_nothing_at_the_kubelets_path(disk):
+    source, kubelet = disk.folder / "token", disk.folder / "kubelet"
+    for directory in (source, kubelet / "pods"):
+        directory.mkdir(parents=True)
+    paths = KubeletPaths(kubelet)
+    paths.publish("u", "kubernetes.io~secret/token", source)
+    mounts.mount_tmpfs(kubelet / "pods/u/volumes/kubernetes.io~secret/token")
+
+    paths.unmount("u")
+
+    assert not mounts.mounts_below(kubelet)
