@@ -2,7 +2,7 @@
 
 A count hardly depends on the machine's load, so it shows a change of a few percent that timing would hide. It includes
 all threads of one server, but not its children, the kernel's work or cache misses. That server is a member, except in
-the row `agent-pod`, which runs real pods on a host of `bench.peers`.
+the row `real-pod`, which adds an agent (`realpods.py`).
 
 Each row first runs once without counting, so that imports and caches are warm. The timers of the server and of the
 simulated node are slowed down as much as callgrind slows down the code, and periodic work is left out (`slowtimers.py`).
@@ -14,7 +14,6 @@ import asyncio
 import json
 import os
 import subprocess
-import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
@@ -26,15 +25,12 @@ from typing import Final, NamedTuple
 import click
 import uvloop
 
-from bench import apiserver
+from bench import apiserver, callgrind, realpods
 from bench.apiserver import HOST, Api
-from bench.peers import images
-from bench.peers.host import Host, booted
 from bench.peers.main import prepare_environment
 from bench.peers.rows.api import WATCHED_PATHS
-from bench.peers.rows.row import deployed
 from bench.peers.systems.kubernetes_api import deployment
-from bench.peers.systems.ours import Steersman
+from bench.realpods import DEPLOYMENTS
 from bench.rest import NAMESPACE as CONFIG_MAPS
 from bench.rest import config_map
 from bench.servers import Connection, request_of, run_load
@@ -42,13 +38,10 @@ from bench.targets import MEDIA, ROOT, Target, build_client_go, running_target
 from control.registry.schemas import BUSY_DOCUMENTS
 from tests.support.releases import RELEASES, released_steer
 
-SLOWDOWN: Final = 50
-SLOW_TIMERS: Final = ("-P", str(ROOT / "bench/slowtimers.py"), str(SLOWDOWN))
+TIMERS: Final = callgrind.Timers(slowdown=50, long_s=0.5)
 REQUESTS: Final = 160  # in one round
 PODS: Final = 30
-AGENT_ROW: Final = "agent-pod"
-AGENT_PODS: Final = 10
-DEPLOYMENTS: Final = "/apis/apps/v1/namespaces/default/deployments"
+REAL_POD: Final = "real-pod"
 CURRENT: Final = "this checkout"
 
 
@@ -115,7 +108,7 @@ def _application(target: Target, _prefixes: Sequence[str]) -> Iterator[None]:
 @contextmanager
 def _running_node(target: Target, _prefixes: Sequence[str]) -> Iterator[None]:
     """Run one simulated node that reports as much as a real agent."""
-    command = (sys.executable, *SLOW_TIMERS, "bench.hollow", f"{HOST}:{target.grpc_port}", target.pki, "1", "1", "1")
+    command = (*TIMERS.command("bench.hollow"), f"{HOST}:{target.grpc_port}", str(target.pki), "1", "1", "1")
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
     with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as node:
         try:
@@ -134,22 +127,6 @@ ROWS: Final = {
 }
 
 
-def _under_callgrind(checkout: Path, dumps: Path, module: str) -> tuple[str, ...]:
-    """Return the command line of a checkout's server. Counting is off at first."""
-    return (
-        *("env", "PYTHONHASHSEED=0"),
-        *("valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={dumps}/callgrind"),
-        *(str(checkout / ".venv/bin/python"), *SLOW_TIMERS, module, "run"),
-    )
-
-
-def _take_total(dumps: Path) -> int:
-    (dump,) = dumps.glob("callgrind.*")
-    total = int(dump.read_text().rpartition("\ntotals:")[2])
-    dump.unlink()
-    return total
-
-
 def _callgrind(target: Target, *command: str) -> None:
     subprocess.run(["vgdb", f"--pid={target.pids[0]}", *command], check=True, capture_output=True)
 
@@ -160,13 +137,13 @@ def _count(target: Target, dumps: Path, row: Row, prefix: str) -> float:
     begin()
     row.run(target, prefix, begin)
     _callgrind(target, "dump")
-    return _take_total(dumps) / row.operations
+    return callgrind.take_total(dumps) / row.operations
 
 
 def _measure_member(checkout: Path, names: Sequence[str], rounds: int) -> Iterator[tuple[str, list[float]]]:
     """Yield each row's name, with the instructions of one operation in each round."""
     with tempfile.TemporaryDirectory(prefix="steersman-callgrind-") as directory:
-        command = (*_under_callgrind(checkout, Path(directory), "control.main"), "--node-lease=1h")
+        command = (*callgrind.server_command(checkout, "control.main", TIMERS, Path(directory)), "--node-lease=1h")
         with running_target(checkout, command) as target, ExitStack() as setups:
             for number in range(BUSY_DOCUMENTS // REQUESTS):  # under load, a member compiles a check of the schema
                 _create(target, f"busy-{number}", lambda: None)
@@ -179,55 +156,16 @@ def _measure_member(checkout: Path, names: Sequence[str], rounds: int) -> Iterat
                 yield name, [_count(target, Path(directory), ROWS[name], prefix) for prefix in prefixes[name]]
 
 
-class _CountedAgent(Steersman):
-    """A cluster with this checkout's member, and any checkout's agent under callgrind."""
-
-    def __init__(self, host: Host, checkout: Path) -> None:
-        super().__init__(host)
-        self._checkout = checkout
-
-    def agent_command(self) -> list[str]:
-        return ["env", "TMPDIR=/run", *_under_callgrind(self._checkout, self.host.directory, "node.main")]
-
-    def start_member(self, *flags: str) -> None:
-        super().start_member(*flags, "--node-lease=1h")
-
-    def callgrind(self, *command: str) -> None:
-        """Send a command from inside the host, where the agent is the only process with Valgrind's pipes in /run."""
-        self.host.run("env", "TMPDIR=/run", "vgdb", *command)
-
-
-def _measure_agent(checkout: Path, rounds: int) -> list[float]:
-    """Return an agent's instructions for starting one pod, in each round."""
-    counts = []
-    with (
-        tempfile.TemporaryDirectory(prefix="steersman-callgrind-") as directory,
-        booted(Path(directory, "host")) as host,
-        images.registry(host, Path(directory, "registry"), 0),
-    ):
-        system = _CountedAgent(host, checkout)
-        system.start()
-        with deployed(system, AGENT_PODS):  # also pulls the image
-            pass
-        for _ in range(rounds):
-            system.callgrind("instrumentation", "on")
-            system.callgrind("zero")
-            with deployed(system, AGENT_PODS):
-                system.callgrind("dump")
-                system.callgrind("instrumentation", "off")
-            counts.append(_take_total(host.directory) / AGENT_PODS)
-    return counts
-
-
 def _measure(checkout: Path, names: Sequence[str], rounds: int) -> Iterator[tuple[str, list[float]]]:
     if member_rows := [name for name in names if name in ROWS]:
         yield from _measure_member(checkout, member_rows, rounds)
-    if AGENT_ROW in names:
-        yield AGENT_ROW, _measure_agent(checkout, rounds)
+    if REAL_POD in names:
+        for figure, counts in realpods.measure(checkout, rounds):
+            yield f"{REAL_POD} {figure}", counts
 
 
 def _line(version: str, name: str, counts: list[float], current: list[float]) -> str:
-    line = f"{version:<14} {name:<15} {median(counts):>13,.0f}  [{min(counts):,.0f} to {max(counts):,.0f}]"
+    line = f"{version:<14} {name:<25} {median(counts):>13,.0f}  [{min(counts):,.0f} to {max(counts):,.0f}]"
     if version == CURRENT:
         return line
     return f"{line}  {median(counts) / median(current):.2f} times those of {CURRENT}"
@@ -245,7 +183,7 @@ def _line(version: str, name: str, counts: list[float], current: list[float]) ->
     "--row",
     "row_names",
     multiple=True,
-    type=click.Choice([*ROWS, AGENT_ROW]),
+    type=click.Choice([*ROWS, REAL_POD]),
     help="Run only this row. Can be repeated.",
 )
 @click.option("--rounds", default=3, show_default=True, help="Measurements of each row.")
@@ -258,10 +196,10 @@ def instructions(versions: Sequence[str], row_names: Sequence[str], rounds: int)
       bench/run instructions --row create --row get
     """
     apiserver.require_programs("go", "valgrind", "vgdb")
-    names = [name for name in (*ROWS, AGENT_ROW) if name in row_names] or list(ROWS)
-    if names != [AGENT_ROW]:
+    names = [name for name in (*ROWS, REAL_POD) if name in row_names] or list(ROWS)
+    if names != [REAL_POD]:
         build_client_go()
-    if AGENT_ROW in names:
+    if REAL_POD in names:
         prepare_environment(())
     checkouts = {CURRENT: ROOT}
     for version in versions:

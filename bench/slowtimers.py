@@ -1,4 +1,4 @@
-"""Runs a module with all timers of its event loop slowed down: `python -P slowtimers.py FACTOR MODULE [ARGUMENT]...`
+"""Runs a module with all timers of its event loop slowed down: `python -P slowtimers.py FACTOR LONG_S MODULE [ARGUMENT]...`
 
 Under callgrind, a member would otherwise spend much of its time on Raft's ticks. Long timers do not fire at all, because
 periodic work, such as heartbeats and the search for problems, would add to a round at random.
@@ -16,14 +16,13 @@ from typing import Any, Final
 
 import uvloop
 
-LONG_TIMER_S: Final = 0.5
 NEVER_S: Final = 86_400.0
 
 
-def slow_down(factor: float) -> None:
+def slow_down(factor: float, long_s: float) -> None:
     class SlowLoop(uvloop.Loop):
         def call_later(self, delay: float, callback: Callable[..., Any], *args: Any, context: Any = None) -> Any:  # type: ignore[override]
-            slowed = delay * factor if delay < LONG_TIMER_S else NEVER_S
+            slowed = delay * factor if delay < long_s else NEVER_S
             return super().call_later(slowed, callback, *args, context=context)  # `call_at` calls this too
 
     uvloop.Loop = SlowLoop  # type: ignore[misc]
@@ -32,6 +31,6 @@ def slow_down(factor: float) -> None:
 
 
 if __name__ == "__main__":
-    slow_down(float(sys.argv[1]))
-    sys.argv = sys.argv[2:]
+    slow_down(float(sys.argv[1]), float(sys.argv[2]))
+    sys.argv = sys.argv[3:]
     runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)

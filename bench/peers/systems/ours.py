@@ -37,10 +37,14 @@ class Steersman(KubernetesApi):
     def agent_command(self) -> list[str]:
         return steersman_servers.command("steer-node", "run")
 
+    def member_command(self) -> list[str]:
+        return steersman_servers.command("steer-control", "run")
+
     def start_member(self, *flags: str) -> None:
         self.host.start(
             "steer-control",
-            *steersman_servers.command("steer-control", "run", "--name", "control-1"),
+            *self.member_command(),
+            *("--name", "control-1"),
             *("--data-dir", "/var/lib/steersman/control"),
             *("--pki-dir", self.pki),
             *flags,

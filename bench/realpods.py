@@ -1,0 +1,137 @@
+"""Counts the instructions of an agent and a member for starting and deleting real pods: the row `real-pod`.
+
+Both run under callgrind on a host of `bench.peers`. A start lasts from a Deployment's creation until it is available and
+its pods' last Events are stored. A deletion lasts until the pods are gone, and their last Events are stored.
+
+containerd and runc run at full speed, so the pods take only about ten times as long as usual. The timers are slowed by
+that factor, which keeps the batches of statuses and Events at their usual size. Periodic work depends on how long a
+round takes, so the servers' idle rate is subtracted.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Final
+
+import uvloop
+
+from bench import callgrind
+from bench.harness import CLOCK
+from bench.peers import images
+from bench.peers.host import TIMEOUT_S, Host, booted
+from bench.peers.systems.kubernetes_api import PODS, deployment
+from bench.peers.systems.ours import Steersman
+from bench.servers import Connection, request_of
+
+REPLICAS: Final = 10
+TIMERS: Final = callgrind.Timers(slowdown=10, long_s=1.5)  # an agent collects Events for a second
+IDLE_S: Final = 20.0  # two periods of the slowest timers that fire
+MODULES: Final = {"agent": "node.main", "member": "control.main"}
+DEPLOYMENTS: Final = "/apis/apps/v1/namespaces/default/deployments"
+EVENTS: Final = "/api/v1/namespaces/default/events"
+
+
+class _CountedCluster(Steersman):
+    """A cluster whose agent and member come from a checkout, and run under callgrind."""
+
+    def __init__(self, host: Host, checkout: Path) -> None:
+        super().__init__(host)
+        self._checkout = checkout
+        self._idle_per_s = dict.fromkeys(MODULES, 0.0)
+
+    def agent_command(self) -> list[str]:
+        return self._command("agent")
+
+    def member_command(self) -> list[str]:
+        return [*self._command("member"), "--node-lease=1h"]
+
+    def _command(self, server: str) -> list[str]:
+        directory = self.host.directory / server  # for the dumps, and the pipes by which vgdb finds the server
+        directory.mkdir()
+        command = callgrind.server_command(self._checkout, MODULES[server], TIMERS, directory)
+        return ["env", f"TMPDIR={directory}", *command]
+
+    def _tell_callgrind(self, *command: str) -> None:
+        for server in MODULES:
+            self.host.run("env", f"TMPDIR={self.host.directory / server}", "vgdb", *command)
+
+    def start_counting(self) -> None:
+        self._tell_callgrind("instrumentation", "on")
+
+    def measure_idle_rate(self) -> None:
+        time.sleep(IDLE_S)  # for the end of earlier work
+        self._tell_callgrind("zero")
+        time.sleep(IDLE_S)
+        self._idle_per_s = {server: total / IDLE_S for server, total in self._totals().items()}
+
+    def _totals(self) -> dict[str, int]:
+        self._tell_callgrind("dump")
+        return {server: callgrind.take_total(self.host.directory / server) for server in MODULES}
+
+    async def count(self, request: bytes, status: int, awaited: Mapping[str, tuple[str, int]]) -> dict[str, float]:
+        """Send a request, and return each server's instructions for one pod.
+
+        `awaited` has, for the path of each watch, a text and how often it must arrive.
+        """
+        revision = self.get(f"{PODS}?limit=1")["metadata"]["resourceVersion"]
+        sender, *watchers = [await Connection.open(self.port, self.tls) for _ in range(1 + len(awaited))]
+        watches = [
+            watcher.follow(request_of("GET", f"{path}&watch=true&resourceVersion={revision}"))
+            for watcher, path in zip(watchers, awaited, strict=True)
+        ]
+        self._tell_callgrind("zero")
+        began = CLOCK.monotonic()
+        await sender.expect(status, request)
+        for watch, (text, times) in zip(watches, awaited.values(), strict=True):
+            received = b""
+            while received.count(text.encode()) < times:
+                _, data = await asyncio.wait_for(watch.get(), TIMEOUT_S)
+                received += data
+        seconds = CLOCK.monotonic() - began
+        totals = self._totals()
+        for connection in (sender, *watchers):
+            connection.close()
+        return {server: (total - self._idle_per_s[server] * seconds) / REPLICAS for server, total in totals.items()}
+
+
+async def _round(cluster: _CountedCluster, name: str) -> dict[str, dict[str, float]]:
+    create = request_of("POST", DEPLOYMENTS, json.dumps(deployment(name, REPLICAS, images.SMALL)).encode())
+    started = {
+        f"{DEPLOYMENTS}?fieldSelector=metadata.name={name}": (f'"availableReplicas":{REPLICAS}', 1),
+        f"{EVENTS}?fieldSelector=reason=Started": ('"ADDED"', REPLICAS),
+    }
+    deleted = {
+        f"{PODS}?labelSelector=app={name}": ('"DELETED"', REPLICAS),
+        f"{EVENTS}?fieldSelector=reason=Killing": ('"ADDED"', REPLICAS),
+    }
+    return {
+        "start": await cluster.count(create, 201, started),
+        "deletion": await cluster.count(request_of("DELETE", f"{DEPLOYMENTS}/{name}"), 200, deleted),
+    }
+
+
+def measure(checkout: Path, rounds: int) -> Iterator[tuple[str, list[float]]]:
+    """Yield the name of each figure, with the instructions for one pod in each round."""
+    counts: dict[str, list[float]] = defaultdict(list)
+    with (
+        tempfile.TemporaryDirectory(prefix="steersman-callgrind-") as directory,
+        booted(Path(directory, "host")) as host,
+        images.registry(host, Path(directory, "registry"), 0),
+    ):
+        cluster = _CountedCluster(host, checkout)
+        cluster.start()
+        cluster.start_counting()
+        uvloop.run(_round(cluster, "warm"))  # also pulls the image
+        cluster.measure_idle_rate()
+        for number in range(rounds):
+            for step, by_server in uvloop.run(_round(cluster, f"work-{number}")).items():
+                counts[step].append(sum(by_server.values()))
+                for server, count in by_server.items():
+                    counts[f"{step}, {server}"].append(count)
+    yield from counts.items()
