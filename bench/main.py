@@ -37,7 +37,7 @@ PARTS = (
     "clients.programs",
     "clients.speed",
 )
-ONLY_IF_NAMED = ("backups", "churn", "crun", "envtest", "fragmentation", "pauses")
+ONLY_IF_NAMED = ("backups", "churn", "crun", "envtest", "fragmentation", "fullnode", "pauses")
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
@@ -51,6 +51,7 @@ Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run crun [--json]         start 50 pods with runc and with crun, beside bare containerd
        bench/run envtest [--json]      start a test cluster beside etcd and kube-apiserver
        bench/run fragmentation         compare a replicated volume after half an hour of pgbench
+       bench/run fullnode [--json]     start and delete a pod beside 100 others, and beside none
        bench/run pauses [--json]       measure how long a first backup and a clone pause a pod
 
 Parts: {", ".join(PARTS)}"""
