@@ -14,7 +14,10 @@ from steersman_common.pods.composereleases import Image, Release, State
 from tests.sim.cli.shop import digest
 from tests.sim.undo.world import simulated
 
-SERVICES = {"web": {"image": "shop", "restart": "always"}, "migrate": {"image": "shop", "restart": "no"}}
+SERVICES = {
+    "web": {"image": "shop", "restart": "always"},
+    "migrate": {"image": "shop", "deploy": {"mode": "replicated-job"}},
+}
 
 
 def converted(version):

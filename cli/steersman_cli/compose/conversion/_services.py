@@ -229,8 +229,7 @@ class ServiceConverter:
         """Whether the file says that a service runs to completion."""
         service = self.project.services[name]
         mode = (service.get("deploy") or {}).get("mode") or ""
-        policy, _ = _pods.restart_policy(service)
-        return name in self._awaited or mode.endswith("-job") or policy == "no"
+        return name in self._awaited or mode.endswith("-job") or self.project.runs_once(name)
 
     @cached_property
     def _awaited(self) -> set[str]:

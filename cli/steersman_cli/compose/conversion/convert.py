@@ -12,7 +12,7 @@
 | named volume, config, secret | PersistentVolumeClaim, ConfigMap, Secret |
 | networks | NetworkPolicies, where they keep services apart |
 
-A service runs once if it has an explicit `restart: "no"`, or if other services wait for its completion. Further keys:
+A service runs once if it has `mode: replicated-job`, or if other services wait for its completion. Further keys:
 
 - `build`: an image in the cluster's registry. After a new build, `up` replaces the containers.
 - A named volume with `driver_opts` for `bind` or `nfs`: a bind mount, or an NFS volume.

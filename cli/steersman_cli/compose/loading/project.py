@@ -43,6 +43,7 @@ class Project:
         inactive: the services whose profiles are not enabled.
         included: the files of `include` and `extends`.
         written: the document with the jobs, steps and keys of Uncloud as the files have them.
+        one_off: the service that stands for the container of `run`.
     """
 
     name: str
@@ -51,6 +52,7 @@ class Project:
     inactive: dict[str, dict[str, Any]] = field(default_factory=dict)
     included: tuple[Path, ...] = ()
     written: dict[str, Any] = field(default_factory=dict)
+    one_off: str | None = None
 
     @property
     def services(self) -> dict[str, dict[str, Any]]:
@@ -101,6 +103,10 @@ class Project:
         """The jobs without a schedule. No profile enables them, but one may be left from `run`."""
         jobs = [name for name, service in self.all_services.items() if _derived.TRIGGERS in service]
         return {name for name in jobs if not self.is_scheduled(name)}
+
+    def runs_once(self, name: str) -> bool:
+        """Whether a service stands for a step, a job or the container of `run`."""
+        return self.is_step(name) or _derived.TRIGGERS in self._service(name) or name == self.one_off
 
     def is_scheduled(self, name: str) -> bool:
         """Whether a service stands for a job with a schedule."""

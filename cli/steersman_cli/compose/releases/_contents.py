@@ -50,7 +50,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         dependencies: its `depends_on`, with its owners.
         owners: the services whose namespaces it joins.
         is_built: the project builds its image.
-        is_migration: it is meant to complete. Other Jobs may be servers with `restart: "no"`.
+        is_migration: a release waits for it to complete. Other Jobs are entries of `jobs`.
         steps: the migrations that stand for its `x-pre_deploy` and `pre_start`, in order.
         is_pre_start: it is a step of another service's `pre_start`.
     """

@@ -33,10 +33,9 @@ def with_overrides(project: Project, name: str, keys: Document) -> Project:
     }
     deploy = dict(project.services[name].get("deploy") or {})
     deploy.pop("update_config", None)  # it concerns the service's releases, so `run` must not report it as ignored
-    project = project.with_service(name, **keys, restart="no", deploy=deploy)
-    return replace(
-        project, document=project.document | {"volumes": named_volumes | (project.document.get("volumes") or {})}
-    )
+    project = project.with_service(name, **keys, deploy=deploy)
+    volumes = named_volumes | (project.document.get("volumes") or {})
+    return replace(project, document=project.document | {"volumes": volumes}, one_off=name)
 
 
 def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> Document:

@@ -24,7 +24,8 @@ def test_a_project_is_a_namespace_whose_services_are_found_by_name():
 
 
 @pytest.mark.parametrize(
-    "service", [{"restart": "no"}, {"network_mode": "host"}, {"deploy": {"endpoint_mode": "dnsrr"}}]
+    "service",
+    [{"deploy": {"mode": "replicated-job"}}, {"network_mode": "host"}, {"deploy": {"endpoint_mode": "dnsrr"}}],
 )
 def test_jobs_the_hosts_network_and_dnsrr_have_no_virtual_address(service):
     assert one("Service", converted({"web": service}))["spec"]["clusterIP"] == "None"
@@ -35,7 +36,7 @@ def test_jobs_the_hosts_network_and_dnsrr_have_no_virtual_address(service):
     [
         ({}, "Deployment", None),
         ({"restart": "unless-stopped"}, "Deployment", None),
-        ({"restart": "no"}, "Job", "Never"),
+        ({"restart": "no"}, "Deployment", None),
         ({"restart": "on-failure:3"}, "Deployment", None),
         ({"deploy": {"mode": "global"}}, "DaemonSet", None),
         ({"deploy": {"mode": "replicated-job"}}, "Job", "Never"),
@@ -120,7 +121,7 @@ def test_two_containers_never_write_to_one_bind_mount(tmp_path, local, deploy):
     [
         ({}, {"sleep": {"seconds": 3}}, 13),
         ({"pre_stop": [{"command": ["drain"]}]}, {"exec": {"command": ["drain"]}}, 10),
-        ({"restart": "no"}, None, 10),
+        ({"deploy": {"mode": "replicated-job", "update_config": {"order": "start-first"}}}, None, 10),
         ({"deploy": {"update_config": {"order": "stop-first"}}}, None, 10),
     ],
 )

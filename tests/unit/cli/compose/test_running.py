@@ -63,7 +63,7 @@ def test_a_container_of_the_previous_configuration_does_not_count():
 
 
 def test_who_needs_its_work_waits_for_the_end_of_a_job():
-    job = workload(restart="no")
+    job = workload(deploy={"mode": "replicated-job"})
     containers = (_states.Container(pod_of(job, RUNNING)),)
     assert not _states.meets(_states.Service(job, containers), "service_completed_successfully")
     job["status"] = {"conditions": [{"type": "Complete", "status": "True"}]}

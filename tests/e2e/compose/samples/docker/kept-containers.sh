@@ -20,5 +20,7 @@ status start; eventually has_runs web 3; eventually has_runs job 2; inside web '
 eventually reaches plain web
 mark follower; status restart; eventually has_runs web 4; eventually has_runs job 3; marked follower
 compose logs --no-log-prefix --tail 3 web
+inside job 'kill -USR1 1'; eventually has_status job exited
+status start job; eventually has_runs job 4
 up --force-recreate plain; eventually has_runs plain 1; up; marked follower
 status stop web; up --force-recreate web; eventually has_runs web 1; compose logs --no-log-prefix web
