@@ -84,7 +84,11 @@ def test_a_changed_driver_is_refused_until_the_printed_command_has_run(lab: Lab,
     for volume in (REPLICATED, {}):
         project.write(volume)
         (command,) = (each.split() for each in suggested_commands(project.refusal()) if each.startswith("volume move"))
-        follow(lab, lab.run(*command).stderr, "volumes.usage: steer scale {} --replicas 0")
+        if volume:
+            follow(lab, lab.run(*command).stderr, "volumes.usage: steer scale {} --replicas 0")
+        else:
+            project.compose("stop")
+            follow(lab, lab.run(*command).stderr, "volumes.usage: steer delete pod {}")
         project.wait_until_stopped()
         lab.steer(*command)
         assert project.rows() == "saved"

@@ -99,6 +99,7 @@ WITHOUT_ROLE = {
     "/changes": "shows only what the caller may read",
     "/ui/api/me": "shows only the caller",
     "/steersman.v1.Objects/Kinds": "discovery",
+    "/steersman.v1.Cluster/Locate": "names only the node whose machine ID and boot ID the caller knows",
     "/steersman.v1.Objects/Moment": "shows only a revision",
     "/steersman.v1.Objects/Why": "shows only what the caller may read",
     "/steersman.v1.Objects/Problems": "shows only what the caller may read",
