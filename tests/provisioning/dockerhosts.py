@@ -24,6 +24,11 @@ systemctl daemon-reload
 mount /var/lib/docker
 systemctl enable --quiet --now docker
 """
+SLEEP = "trap exit TERM QUIT; sleep 3600 & wait"
+UP = "up --wait --wait-timeout 120"
+# With another machine ID, the cluster does not take this host for one of its nodes.
+ELSEWHERE = """unshare --mount sh -c 'echo 0123456789abcdef0123456789abcdef >/tmp/id
+mount --bind /tmp/id /etc/machine-id; exec "$@"' sh steer"""
 
 
 def install_docker(site: Site, host: Host) -> None:

@@ -12,8 +12,8 @@ import pytest
 from lab import images
 from tests.e2e.compose.comparison import write_archive
 from tests.provisioning.commands import STEER, fails, give
+from tests.provisioning.dockerhosts import ELSEWHERE, SLEEP, UP
 from tests.provisioning.plays import Site
-from tests.provisioning.test_compose_existing_data import ELSEWHERE, SLEEP, UP
 
 pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(900)]
 HOSTS = (1, 0)

@@ -13,18 +13,13 @@ from lab.topology import Host
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.compose.exampleimages import stand_ins
 from tests.provisioning.commands import STEER, await_output, everywhere, fails, give, switch_off, switch_on
-from tests.provisioning.dockerhosts import install_docker
+from tests.provisioning.dockerhosts import ELSEWHERE, SLEEP, UP, install_docker
 from tests.provisioning.movedproject import LIST_FILES, WRITE_FILES
 from tests.provisioning.plays import Site
 
 pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("postgresql"), pytest.mark.timeout(1200)]
 HOSTS = (1, 1)
 IMAGE, OTHER_IMAGE = "nginx:1.28-alpine", "sleeper:1"
-SLEEP = "trap exit TERM QUIT; sleep 3600 & wait"
-UP = "up --wait --wait-timeout 120"
-# With another machine ID, the cluster does not take this host for one of its nodes.
-ELSEWHERE = """unshare --mount sh -c 'echo 0123456789abcdef0123456789abcdef >/tmp/id
-mount --bind /tmp/id /etc/machine-id; exec "$@"' sh steer"""
 
 
 @pytest.fixture(scope="module")

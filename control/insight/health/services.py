@@ -14,7 +14,6 @@ from control.insight.health.relations import endpoints, selected_pods
 from control.insight.health.result import HEALTHY, Health, Reason, State, fine, unknown, worst, wrong
 from control.insight.health.workloads import of_daemon_set, of_replicated
 from control.insight.ref import Ref
-from steersman_common.pods import stopping
 from steersman.document import Document
 from steersman.selectors import from_labels
 from steersman.types import CronJob, DaemonSet, Deployment, EndpointSlice, Job, Pod, Service, StatefulSet
@@ -22,6 +21,7 @@ from steersman.types.core import ServicePort
 from steersman_common.network.ipfamilies import IPV6, Family, families_of
 from steersman_common.network.targetports import target_port
 from steersman_common.network.virtualaddresses import without_placeholder
+from steersman_common.pods import stopping
 from steersman_common.wellknown import SERVICE_NAME_LABEL
 
 CLUSTER_DNS: Final = ("kube-system", "kube-dns")  # has no endpoints, because each node answers queries itself

@@ -64,5 +64,5 @@ async def test_an_agent_without_holders_frees_a_layer_only_after_its_instance(be
     assert (await bench.runtime.layer(container.id)).size_bytes > 0
     await bench.runtime.remove(container.id)
     async with asyncio.timeout(PATIENCE_S):
-        while key in await snapshots(bench):  # noqa: ASYNC110 - containerd collects garbage in the background
+        while key in await snapshots(bench):
             await asyncio.sleep(0.1)

@@ -8,6 +8,8 @@ import pytest
 from steersman.client import AsyncClient
 from steersman.testing import simulated_cluster
 from steersman_cli import main
+from steersman_cli.compose.conversion.convert import convert
+from steersman_cli.compose.loading.project import Project
 from steersman_cli.framework.session import FIELD_MANAGER, Session
 
 NUMBERS = itertools.count()
@@ -46,3 +48,21 @@ def steer(cluster, namespace, monkeypatch, capsys, tmp_path):
     monkeypatch.setenv("STEERSMAN_CONFIG", str(tmp_path / "config.yaml"))
     monkeypatch.chdir(tmp_path)
     return run
+
+
+@pytest.fixture
+def start(cluster, namespace):
+    """Create the services of a project that is named after the test's namespace, or `name`."""
+
+    def start(name=namespace, **services):
+        project = Project(name, {"name": name, "services": services}, ())
+        documents = convert(project, local=False, namespace=namespace).documents
+        cluster.client.apply([each for each in documents if each["kind"] != "Namespace"], check=True)
+        cluster.settle()
+
+    return start
+
+
+@pytest.fixture
+def compose(steer, namespace):
+    return lambda line, code=0: steer(f"compose -p {namespace} {line}", code)

@@ -9,9 +9,8 @@ from steersman.client import AsyncClient
 from steersman.errors import bad_request
 from steersman.version import VERSION
 from steersman_cli.commands.apps.compose import stats
-from tests.sim.cli.test_compose_status import SERVICE, compose, start
 
-__all__ = ["compose", "start"]  # fixtures
+SERVICE = {"image": "x", "restart": "always"}
 
 
 @pytest.fixture

@@ -13,8 +13,6 @@ from steersman import config
 from steersman.clock import SystemClock, rfc3339_micro
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose.selection import Selection
-from steersman_cli.compose.conversion.convert import convert
-from steersman_cli.compose.loading.project import Project
 from steersman_cli.framework.session import Session
 from steersman_common import scaledtozero
 from steersman_common.pods import composereleases
@@ -24,24 +22,6 @@ from tests.sim.undo.world import manifest
 
 SERVICE = {"image": "x", "restart": "always"}
 CHECKED = SERVICE | {"healthcheck": {"test": ["CMD", "true"]}}
-
-
-@pytest.fixture
-def start(cluster, namespace):
-    """Create the services of a project that is named after the test's namespace, or `name`."""
-
-    def start(name=namespace, **services):
-        project = Project(name, {"name": name, "services": services}, ())
-        documents = convert(project, local=False, namespace=namespace).documents
-        cluster.client.apply([each for each in documents if each["kind"] != "Namespace"], check=True)
-        cluster.settle()
-
-    return start
-
-
-@pytest.fixture
-def compose(steer, namespace):
-    return lambda line, code=0: steer(f"compose -p {namespace} {line}", code)
 
 
 def test_ps_needs_only_the_name_of_the_project(start, compose):

@@ -69,7 +69,8 @@ async def test_a_failed_step_leaves_the_running_release(world, keys):
     releases = DerivedReleases(world)
     await releases.up(web=web(1, **keys))
     error = await releases.refused(web=web(2, step("crash"), step(), **keys))
-    assert f"service {FIRST} exited with code 3" in error and "Release 1 still runs" in error
+    assert f"service {FIRST} exited with code 3" in error
+    assert "Release 1 still runs" in error
     assert any(f"log of {FIRST}" in line for line in releases.said)
     assert await releases.live() == ["1"]
     assert SECOND not in releases.starts

@@ -209,7 +209,10 @@ def test_an_explicit_stop_first_overrules_overlap_with_a_warning():
         ("services: {a: {image: x, environment: [B=secret://b]}}\nsecrets: {b: {environment: NO_B}}", "is not set"),
         ("jobs: {a: {image: x, x-ports: [a.test:80], triggers: {manual: true}}}", "only a service can have"),
         (
-            "jobs: {a: {image: x, triggers: {schedule: ['@daily']}}, b: {image: x, depends_on: [a], triggers: {schedule: ['@daily']}}}",
+            (
+                "jobs: {a: {image: x, triggers: {schedule: ['@daily']}},"
+                " b: {image: x, depends_on: [a], triggers: {schedule: ['@daily']}}}"
+            ),
             "nothing can wait for it",
         ),
     ],

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.admission import CREATE, UPDATE, Config, Request, View
+from control.admission import UPDATE, Config, View
 from control.admission.podsecurity import admit
 from control.admission.podsecuritylevels import (
     PREFIX,
@@ -17,21 +17,8 @@ from control.admission.podsecuritylevels import (
     read_config,
 )
 from control.ca.identity import Caller
-from control.registry import REGISTRY
 from steersman_common.pods.securitystandards import BASELINE, LATEST, RESTRICTED, violations
-
-GOOD_SECURITY = {
-    "allowPrivilegeEscalation": False,
-    "capabilities": {"drop": ["ALL"]},
-    "runAsNonRoot": True,
-    "seccompProfile": {"type": "RuntimeDefault"},
-}
-
-
-def good(security: Any = None, container: Any = None, **spec: Any) -> dict[str, Any]:
-    """A pod that the restricted level accepts, with changes."""
-    one = {"name": "c", "securityContext": {**GOOD_SECURITY, **(security or {})}, **(container or {})}
-    return {"containers": [one], **spec}
+from tests.unit.control.admission.securepods import good, request, space
 
 
 def messages(level: str, spec: dict[str, Any], version: int = LATEST, **annotations: str) -> list[str]:
@@ -151,17 +138,6 @@ def test_annotations_of_old_count_too() -> None:
 
 
 # --- what namespaces make of it -------------------------------------------------------------------------------------
-
-
-def space(**labels: str) -> dict[str, Any]:
-    named = {f"{PREFIX}{key.replace('_', '-')}": value for key, value in labels.items()}
-    return {"metadata": {"name": "ns", "labels": named}}
-
-
-def request(kind: str, document: dict[str, Any], operation: str = CREATE, old: Any = None, **more: Any) -> Request:
-    metadata = {"name": "x", **({"namespace": "ns"} if kind != "Namespace" else {})}
-    document.setdefault("metadata", metadata)
-    return Request(operation, REGISTRY.find(kind=kind), document, old, **more)
 
 
 PLAIN = {"containers": [{"name": "c", "image": "i"}]}

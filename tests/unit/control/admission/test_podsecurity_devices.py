@@ -7,7 +7,7 @@ from control.admission.podsecurity import admit
 from steersman_common.pods.confinement import baseline_violations
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, ContainerOptions, encoded
 from steersman_common.pods.nodedevices import TUN_DEVICE, NodeDevice
-from tests.unit.control.admission.test_podsecurity import good, request, space
+from tests.unit.control.admission.securepods import good, request, space
 
 DISK = encoded(ContainerOptions(devices=(NodeDevice("/dev/sda", TUN_DEVICE),)))
 BASELINE = View(space(enforce="baseline"))

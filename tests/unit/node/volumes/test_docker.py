@@ -21,9 +21,9 @@ from steersman_common.volumes.hostdata import DockerData
 ID = "a" * 64
 # /srv is a bind mount of a directory on a second disk, and a third disk is mounted inside the project's data.
 TABLE = [
-    "1 0 8:1 / / rw - ext4 /dev/sda1 rw".split(),
-    r"2 1 8:2 /my\040disk /srv-test rw - ext4 /dev/sda2 rw".split(),
-    "3 2 8:3 / /srv-test/shop/data/big rw - ext4 /dev/sda3 rw".split(),
+    ["1", "0", "8:1", "/", "/", "rw", "-", "ext4", "/dev/sda1", "rw"],
+    [r"2", r"1", r"8:2", r"/my\040disk", r"/srv-test", r"rw", r"-", r"ext4", r"/dev/sda2", r"rw"],
+    ["3", "2", "8:3", "/", "/srv-test/shop/data/big", "rw", "-", "ext4", "/dev/sda3", "rw"],
 ]
 
 

@@ -7,7 +7,7 @@ from control.ca.identity import Caller
 from steersman import ApiError
 from steersman.v1.streams_pb2 import ExecStart, StreamFrame
 from steersman_common.wellknown import POD_SECURITY_ENFORCE
-from tests.unit.control.api.webhooks.test_reviews import Webhook, patching
+from tests.unit.control.api.webhooks.recording import Webhook, patching
 
 RBAC = "rbac.authorization.k8s.io"
 

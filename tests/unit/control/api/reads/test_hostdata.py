@@ -15,7 +15,7 @@ from steersman_common.nodes import conditionfields
 from steersman_common.nodes.inspections import SurveyData
 from steersman_common.volumes.hostdata import Copy, Directory, DockerData, Findings, NodeFacts, Survey, VolumeFacts
 from tests.unit.control.api.conftest import node
-from tests.unit.control.api.reads.test_keptlogs import user_with
+from tests.unit.control.api.reads.readers import user_with
 
 FACTS = NodeFacts({"shop_data": VolumeFacts("/var/lib/docker/volumes/shop_data/_data", True, fingerprint="old")})
 SURVEY = Survey("default", "shop", ("shop_data",), (Directory("node-1", "/etc"),))

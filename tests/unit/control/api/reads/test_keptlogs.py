@@ -18,6 +18,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common.pods.keptlogs import MAX_LISTED, KeptPods, Owner
 from tests.unit.control.api.conftest import WEB, ApiUnderTest
 from tests.unit.control.api.reads.keepingnodes import KeepingNodes
+from tests.unit.control.api.reads.readers import user_with
 
 READ = pb.ReadKeptLogRequest(namespace="default", pod="web", pod_uid="uid-0", node="node-1", container="main")
 
@@ -32,17 +33,6 @@ async def nodes(api: ApiUnderTest, tmp_path: Path) -> KeepingNodes:
 async def find(api: ApiUnderTest, caller: Caller | None = None, **fields: Any) -> KeptPods:
     response = await api.handlers.kept_logs(pb.KeptLogsRequest(namespace="default", **fields), caller or api.admin)
     return msgspec.json.decode(response.json, type=KeptPods)
-
-
-async def user_with(api: ApiUnderTest, **rule: Any) -> Caller:
-    group = "rbac.authorization.k8s.io"
-    head = {"apiVersion": f"{group}/v1", "metadata": {"name": "reader", "namespace": "default"}}
-    await api.client.create({**head, "kind": "Role", "rules": [{"apiGroups": [""], "verbs": ["get", "list"], **rule}]})
-    role = {"apiGroup": group, "kind": "Role", "name": "reader"}
-    await api.client.create(
-        {**head, "kind": "RoleBinding", "roleRef": role, "subjects": [{"kind": "User", "name": "ann"}]}
-    )
-    return Caller("ann", frozenset((AUTHENTICATED,)))
 
 
 @pytest.mark.usefixtures("nodes")
