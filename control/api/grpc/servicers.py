@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -99,8 +100,16 @@ class ObjectsServicer(_Servicer):
         return self._handlers.watch(request, caller)
 
     async def Sequence(self, request: Any, context: Any, _caller: Caller) -> Any:  # noqa: N802
-        call = partial(self._chain.call, self.service, context=context)
-        return await sequences.run(request, call, self._handlers.context.clock)
+        def remaining_s() -> float:
+            return math.inf if (seconds := context.time_remaining()) is None else float(seconds)
+
+        async def call(method: str, write: Any) -> objects_pb2.WriteResponse:
+            response: objects_pb2.WriteResponse = await self._chain.call(self.service, method, write, context)
+            if not write.options.dry_run:
+                await sequences.wait_for_new_kind(self._handlers.context.store, response, remaining_s())
+            return response
+
+        return await sequences.run(request, call, self._handlers.context.clock, remaining_s())
 
     async def Undo(self, request: Any, context: Any, caller: Caller) -> Any:  # noqa: N802
         """Plan the undo on this member, and send its writes to the leader."""
