@@ -1,4 +1,4 @@
-"""Finds the revision of a write whose reply was lost.
+"""Finds a write whose reply was lost.
 
 The transport or a forwarding member repeats such a write, and the second reply says only that nothing has changed, or
 that the object is gone. The object's history still has the first attempt, on whichever member answers now.
@@ -23,8 +23,10 @@ MARGIN_S: Final = 1.0  # for the members' clocks. With more, the user's previous
 _WHO_AM_I: Final = b'{"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}'
 
 
-async def lost_revision(call: Call, request: Message, answer: Any, elapsed_s: Callable[[], float]) -> int:
-    """Return the revision that an earlier attempt of a request has written, or 0 if none is found.
+async def lost_write(
+    call: Call, request: Message, answer: Any, elapsed_s: Callable[[], float]
+) -> pb.HistoryEntry | None:
+    """Return what an earlier attempt of a request has written, or None if nothing is found.
 
     `answer` is the reply to the last attempt, or None after an error. `elapsed_s` counts from the first attempt.
     """
@@ -35,14 +37,14 @@ async def lost_revision(call: Call, request: Message, answer: Any, elapsed_s: Ca
         kind = pb.Type(api_version=stored.api_version, kind=stored.kind)
         subject = pb.HistoryRequest(type=kind, namespace=stored.namespace, name=stored.name)
     else:
-        return 0
+        return None
     try:
         now = parse_time((await call("Moment", pb.MomentRequest())).time)
         since = now - timedelta(seconds=elapsed_s() + MARGIN_S)
         review = await call("Create", pb.CreateRequest(object=pb.Object(json=_WHO_AM_I)))
         history = await call("History", subject)
     except ApiError:
-        return 0
+        return None
     actor = f"user:{json.loads(review.object.json)['status']['userInfo']['username']}"
     own = [entry for entry in history.entries if entry.cause.actor == actor and parse_time(entry.time) >= since]
-    return max((entry.revision for entry in own), default=0)
+    return max(own, key=lambda entry: entry.revision, default=None)

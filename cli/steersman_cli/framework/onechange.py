@@ -39,7 +39,6 @@ class CommandTransport(GrpcTransport):
     """A gRPC transport that sets a command's first write as the cause of its later writes."""
 
     warn: Callable[[Iterable[str]], None] = staticmethod(print_warnings)
-    _unanswered_at: float | None = None  # when a sequence was sent that may have opened the change, and got no reply
 
     @cached_property
     def change(self) -> OpenChange:
@@ -80,6 +79,13 @@ class CommandTransport(GrpcTransport):
             self.warn(await git_warnings(request, answer, read))
         return answer
 
+    async def find_lost_write(self, request: Message, answer: Any, sent_at: float) -> pb.HistoryEntry | None:
+        """Return what a request has written whose reply was lost. `sent_at` is a time of the event loop."""
+        from steersman_cli.framework.lostwrites import lost_write  # noqa: PLC0415 - it is rarely needed
+
+        call = partial(GrpcTransport.unary, self, "Objects")
+        return await lost_write(call, request, answer, lambda: asyncio.get_running_loop().time() - sent_at)
+
     @cached_property
     def _first_write(self) -> asyncio.Lock:
         return asyncio.Lock()
@@ -97,26 +103,20 @@ class CommandTransport(GrpcTransport):
     async def _open_change(self, request: Message, send: Callable[[], Awaitable[Any]]) -> Any:
         """Send a write that may be the first to change something, also if its reply is lost."""
         lost_before = self._lost_replies
-        clock = asyncio.get_running_loop()
-        began = self._unanswered_at or clock.time()
+        began = asyncio.get_running_loop().time()
 
         async def revision_of(write: Message, answer: Any) -> int:
             was_repeated = isinstance(answer, pb.WriteResponse) and answer.repeated  # by the member that forwarded it
-            if self._lost_replies == lost_before and not was_repeated and self._unanswered_at is None:
+            if self._lost_replies == lost_before and not was_repeated:
                 return first_written_revision(answer)
-            from steersman_cli.framework.lostwrites import lost_revision  # noqa: PLC0415 - it is rarely needed
-
-            call = partial(GrpcTransport.unary, self, "Objects")
-            found = await lost_revision(call, write, answer, lambda: clock.time() - began)
-            return found or first_written_revision(answer)
+            found = await self.find_lost_write(write, answer, began)
+            return found.revision if found else first_written_revision(answer)
 
         try:
             answer = await send()
         except ApiError as error:
             if error.reason == "NotFound":  # the reply to a repeated deletion
                 self.change.revision = await revision_of(request, None)
-            elif isinstance(request, pb.SequenceRequest) and error.reason in ("ServiceUnavailable", "Timeout"):
-                self._unanswered_at = began
             raise
         if isinstance(request, pb.SequenceRequest):  # it has ended with the first write that stored something
             last = len(answer.results) - 1

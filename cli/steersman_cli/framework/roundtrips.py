@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import replace
 from typing import Final, TypeVar
 
 from steersman._client.results import WriteResult, batch_result, write_result
@@ -21,6 +23,7 @@ Write = pb.ApplyRequest | pb.DeleteRequest  # those that are safe to repeat
 SEQUENCE_WRITES: Final = 250
 SEQUENCE_BYTES: Final = 256 << 10
 CONCURRENT_READS: Final = 48  # fewer than the 50 requests of one flow that a member queues
+_UNANSWERED: Final = ("ServiceUnavailable", "Timeout")
 
 
 class OrderedWrites:
@@ -39,6 +42,8 @@ class OrderedWrites:
         self._pending: deque[Write] = deque()
         self._results: deque[WriteResult] = deque()
         self._sends_sequences = isinstance(client.transport, CommandTransport)  # a simulation takes single calls
+        self._in_doubt = 0  # how many of the pending writes were in a sequence that got no reply
+        self._sent_at = 0.0  # of the last sequence
 
     async def next_result(self) -> WriteResult:
         """Return the result of the next write, which may be a failure."""
@@ -48,7 +53,13 @@ class OrderedWrites:
                 await self._send_sequence()
         if self._results:
             return self._results.popleft()
-        return await send_alone(self._client, self._pending.popleft(), self._timeout)
+        write = self._pending.popleft()
+        if not self._in_doubt:
+            return await send_alone(self._client, write, self._timeout)
+        result = await self._recover(write)
+        is_unanswered = result.error is not None and result.error.reason in _UNANSWERED
+        self._in_doubt = 0 if is_unanswered else self._in_doubt - 1  # no history can be read either
+        return result
 
     def _take_writes(self) -> None:
         size = sum(write.ByteSize() for write in self._pending)
@@ -68,16 +79,46 @@ class OrderedWrites:
             else:
                 request.writes.add(delete=write)
         transport = self._client.transport
+        self._sent_at = asyncio.get_running_loop().time()
         try:
             response = await transport.unary("Objects", "Sequence", request, timeout=self._timeout, idempotent=False)
-        except ApiError:
+        except ApiError as error:
             self._sends_sequences = False
+            if error.reason in _UNANSWERED and not self._pending[0].options.dry_run:
+                self._in_doubt = len(self._pending)
             return
         for result in response.results:
             self._pending.popleft()
             self._results.append(batch_result(result))
             if result.error.reason == "Timeout":
                 self._sends_sequences = False
+
+    async def _recover(self, write: Write) -> WriteResult:
+        """Return the result of a write that the member may have carried out. The object's history tells."""
+        transport = self._client.transport
+        assert isinstance(transport, CommandTransport)
+        if isinstance(write, pb.DeleteRequest):  # look first, because a new object may have taken the name
+            entry = await transport.find_lost_write(write, None, self._sent_at)
+            if entry is None or not (outcome := _deletion_outcome(entry)):
+                return await send_alone(self._client, write, self._timeout)
+            result = WriteResult(outcome, entry.object)
+        else:
+            result = await send_alone(self._client, write, self._timeout)
+            if result.outcome != "UNCHANGED":
+                return result
+            entry = await transport.find_lost_write(write, pb.WriteResponse(object=result.object), self._sent_at)
+            if entry is None:
+                return result
+            result = replace(result, outcome="CREATED" if entry.kind == pb.WatchEvent.ADDED else "CHANGED")
+        transport.change.revision = transport.change.revision or entry.revision
+        return result
+
+
+def _deletion_outcome(entry: pb.HistoryEntry) -> str:
+    """Return DELETED or DELETING, or "" if the object was written in another way."""
+    if entry.kind == pb.WatchEvent.DELETED:
+        return "DELETED"
+    return "DELETING" if "deletionTimestamp" in json.loads(entry.object.json or "{}").get("metadata", ()) else ""
 
 
 async def send_alone(client: AsyncClient, write: Write, timeout: float) -> WriteResult:

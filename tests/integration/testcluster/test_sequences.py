@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import random
 from collections import Counter
@@ -15,6 +16,7 @@ from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli import main
 from steersman_cli.framework import roundtrips
+from tests.support.testclusters import definition, named
 
 
 def config_map(name, namespace="", **fields):
@@ -121,6 +123,60 @@ def test_a_member_without_sequences_gets_single_calls(steer, calls, monkeypatch)
     assert (status, output) == (0, "configmap/a created\nconfigmap/b created\n")
 
 
+@pytest.mark.parametrize("flags", [(), ("--server-side",)])
+def test_a_definition_and_its_object_can_be_in_one_manifest(steer, flags):
+    documents = []
+    for kind in ("Anvil", "Bolt"):  # the first definition opens the change, and so ends its sequence
+        documents += [definition(kind), named(kind, "one", "example.com/v1")]
+    status, _, errors = steer("default", documents, "apply", *flags)
+    assert (status, errors) == (0, "")
+
+
+def lose_reply(monkeypatch, number, *, is_performed=True):
+    """Break the connection during the sequence with this number. Return the requests that are sent afterwards."""
+    unary, sent, later = GrpcTransport.unary, Counter(), []
+
+    async def losing(transport, service, method, request, **options):
+        if sent["Sequence"] >= number:
+            later.append(request)
+        sent[method] += 1
+        if method != "Sequence" or sent[method] != number:
+            return await unary(transport, service, method, request, **options)
+        if is_performed:
+            await unary(transport, service, method, request, **options)
+        raise ApiError("ServiceUnavailable", "Socket closed")
+
+    monkeypatch.setattr(GrpcTransport, "unary", losing)
+    return later
+
+
+@pytest.mark.parametrize(("number", "is_performed"), [(1, True), (2, True), (2, False)])
+def test_a_lost_reply_changes_no_result_of_a_deletion(cluster, steer, monkeypatch, number, is_performed):
+    documents = [config_map(name) for name in "abcd"]
+    documents[2]["metadata"]["finalizers"] = ["example.com/kept"]
+    steer("default", documents, "apply")
+    start = cluster.client.moment().revision
+    later = lose_reply(monkeypatch, number, is_performed=is_performed)
+    status, output, errors = steer("default", [*documents, config_map("missing")], "delete", "--no-wait")
+    assert (status, output) == (1, "".join(f'configmap "{name}" deleted\n' for name in "abcd"))
+    assert errors.count("NotFound") == errors.count('"missing" not found') == 1
+    assert sum(change.revision > start for change in cluster.client.changes()) == 1
+    if is_performed:  # a controller may have created an object of that name meanwhile
+        assert "ab"[number - 1] not in [each.name for each in later if isinstance(each, pb.DeleteRequest)]
+    cluster.client.patch("configmaps", "c", {"metadata": {"finalizers": None}}, "default")
+    assert not {"a", "b", "c", "d"} & {
+        each["metadata"]["name"] for each in cluster.client.list("configmaps", "default")
+    }
+
+
+def test_a_lost_reply_does_not_make_applied_objects_unchanged(steer, monkeypatch):
+    steer("default", [config_map("changed")], "apply")
+    lose_reply(monkeypatch, 2)
+    documents = [config_map("first"), config_map("changed", data={"key": "1"}), config_map("new")]
+    status, output, _ = steer("default", documents, "apply")
+    assert (status, output.split()[1::2]) == (0, ["created", "configured", "created"])
+
+
 def test_diff_reports_the_first_error_of_the_manifest(steer):
     documents = [config_map("fine"), *(config_map(f"Bad{number}") for number in range(10))]
     status, _, errors = steer("default", documents, "diff")
@@ -141,6 +197,19 @@ async def test_a_sequence_ends_after_its_turn():
         return pb.WriteResponse(outcome=pb.WriteResponse.CREATED)
 
     assert len((await sequences.run(caused_applies(5), slow, clock)).results) == 2
+    assert len((await sequences.run(caused_applies(5), slow, clock, timeout_s=sequences.TURN_S)).results) == 1
+
+
+async def test_writes_that_never_wait_let_other_tasks_run():
+    clock, other, seen = ManualClock(), asyncio.ensure_future(asyncio.sleep(0)), []
+
+    async def refusing(_method, _request):
+        clock.advance(0.01)
+        seen.append(other.done())
+        raise ApiError("Forbidden", "no role")
+
+    await sequences.run(caused_applies(10), refusing, clock)
+    assert seen[-1]
 
 
 async def test_a_write_that_no_leader_took_is_left_to_the_client():
