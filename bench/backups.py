@@ -22,7 +22,7 @@ from random import Random
 from typing import Final, NamedTuple
 from unittest.mock import Mock
 
-from bench.harness import CLOCK, STEER, Figure, at_most, client_environment, on_host, rss_mb, running_lab
+from bench.harness import CLOCK, STEER, Figure, at_most, client_environment, on_host, rss_mb, running_lab, tree_cpu_s
 from lab import hosts
 from lab.drill.applications import BUSYBOX
 from lab.topology import Topology
@@ -103,18 +103,6 @@ def _plain_restic(count: int, directory: Path, environment: dict[str, str]) -> d
     return costs
 
 
-def _tree_cpu_s(pid: int) -> float:
-    """Return the CPU time of a process and of all its descendants, also those that have ended."""
-    total = 0.0
-    with suppress(FileNotFoundError, ProcessLookupError):
-        ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
-        total += sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
-        for task in list(Path(f"/proc/{pid}/task").iterdir()):
-            with suppress(FileNotFoundError, ProcessLookupError):
-                total += sum(_tree_cpu_s(int(child)) for child in (task / "children").read_text().split())
-    return total
-
-
 class Cluster:
     """A lab with one pod, whose volume is at `volume`."""
 
@@ -159,7 +147,7 @@ class Cluster:
         return int(on_host(self._topology, NODE, "grep eth0: /proc/net/dev").split()[9]) / 1e6
 
     def _servers_cpu_s(self) -> float:
-        return _tree_cpu_s(self._agent) + _tree_cpu_s(self._member)
+        return tree_cpu_s(self._agent) + tree_cpu_s(self._member)
 
     @contextmanager
     def timed_writes(self) -> Iterator[list[float]]:

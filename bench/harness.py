@@ -15,7 +15,7 @@ import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from functools import cache
 from pathlib import Path
@@ -154,6 +154,18 @@ def cpu_s(pid: int) -> float:
     if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
         raise ProcessLookupError(pid)
     return time.clock_gettime(clock.value)
+
+
+def tree_cpu_s(pid: int) -> float:
+    """Return the CPU time of a process and of all its descendants, also those that have ended."""
+    total = 0.0
+    with suppress(FileNotFoundError, ProcessLookupError):
+        ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
+        total += sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+        for task in list(Path(f"/proc/{pid}/task").iterdir()):
+            with suppress(FileNotFoundError, ProcessLookupError):
+                total += sum(tree_cpu_s(int(child)) for child in (task / "children").read_text().split())
+    return total
 
 
 def rss_mb(pid: int, *, peak: bool = False) -> float:
