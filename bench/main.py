@@ -10,7 +10,6 @@ from bench.harness import Figure, noise_gauge, show
 PARTS = (
     "labs",
     "commands",
-    "compose",
     "pods",
     "sharing",
     "writes",
@@ -41,6 +40,7 @@ ONLY_IF_NAMED = ("backups", "churn", "crun", "envtest", "fragmentation", "fullno
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
+       bench/run features [--help]     time every feature's commands at two sizes, beside their peers
        bench/run small [--help]        serve an application under churn in 512 MB
        bench/run holding [--help]      redeploy and wake Django while its requests are held
        bench/run http2 [--help]        load a member and kube-apiserver with client-go
@@ -61,6 +61,8 @@ def main() -> None:
     arguments = sys.argv[1:]
     if arguments[:1] == ["peers"]:  # `peers` has its own options and output, and needs other systems' programs
         importlib.import_module("bench.peers.main").peers(arguments[1:], prog_name="bench/run peers")
+    if arguments[:1] == ["features"]:  # has its own options and output
+        importlib.import_module("bench.features.main").features(arguments[1:], prog_name="bench/run features")
     if arguments[:1] == ["small"]:  # takes an hour by default
         importlib.import_module("bench.small").small(arguments[1:], prog_name="bench/run small")
     if arguments[:1] == ["holding"]:  # has its own options, and installs Django
