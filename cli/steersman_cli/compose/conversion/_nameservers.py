@@ -22,7 +22,7 @@ def upstreams(service: Document, services: Document, notes: Notes) -> tuple[str,
     for entry in service.get("dns") or ():
         if entry and not canonical(entry):
             notes.leave_out(f"{entry!r} is not an IP address", "dns", unsafe=True)
-    if service.get("network_mode") in ("host", "none"):
+    if not addresses or service.get("network_mode") in ("host", "none"):
         return ()
     names = {}
     for name, other in services.items():

@@ -15,7 +15,7 @@ from steersman_cli.commands.apps.compose.invocation import Invocation, say
 from steersman_cli.commands.apps.compose.stopping import refuse_data_loss, stop_services
 from steersman_cli.compose.releases import _requests, _states
 from steersman_cli.compose.releases._states import Service
-from steersman_cli.framework.confirmation import ask
+from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import print_line
 from steersman_common.pods.stopping import KILL, Request
 
@@ -103,11 +103,12 @@ def _cannot_signal(name: str, signal: str) -> click.ClickException:
 
 @click.command()
 @click.argument("services", nargs=-1)
-@click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
+@yes_option()
+@click.option("-f", "--force", is_flag=True, help="Docker's name for --yes.")
 @click.option("-s", "--stop", is_flag=True, help="Stop running containers first.")
 @click.option("-v", "--volumes", is_flag=True, help="Also delete the containers' anonymous volumes and their data.")
 @click.pass_obj
-def rm(invocation: Invocation, services: tuple[str, ...], force: bool, stop: bool, volumes: bool) -> None:
+def rm(invocation: Invocation, services: tuple[str, ...], yes: bool, force: bool, stop: bool, volumes: bool) -> None:
     """Remove stopped services' containers, with their files and logs.
 
     Named volumes and bind mounts are kept. `up` creates new containers.
@@ -129,8 +130,7 @@ def rm(invocation: Invocation, services: tuple[str, ...], force: bool, stop: boo
         say("No stopped containers")
         return
     loss = "files, logs and anonymous volumes" if volumes else "files and logs"
-    if not force and not ask(f"Remove the containers of {', '.join(names)}, with their {loss}?", "--force", piped=True):
-        raise click.ClickException("nothing was changed")
+    confirm(f"Remove the containers of {', '.join(names)}, with their {loss}?", yes=yes or force, piped=True)
 
     async def work(client: AsyncClient) -> None:
         if stop:

@@ -5,12 +5,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_cli.commands.objects import delete
 
 
 class Emptied:
-    async def delete(self, *_, **__):
+    async def unary(self, *_, **__):
         raise ApiError("NotFound", 'pods "web" not found')
 
 
@@ -23,5 +24,5 @@ def test_it_is_an_error_only_if_the_object_was_named(words, code, monkeypatch):
         return [(SimpleNamespace(key="pods", names=("web",)), "default")]
 
     monkeypatch.setattr(delete, "select_objects", chosen)
-    session = SimpleNamespace(timeout=1.0, run=lambda work: asyncio.run(work(Emptied())))
+    session = SimpleNamespace(timeout=1.0, run=lambda work: asyncio.run(work(AsyncClient(Emptied()))))
     assert delete.delete.main(["pods", *words.split()], obj=session, standalone_mode=False) == code
