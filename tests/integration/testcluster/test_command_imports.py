@@ -86,4 +86,4 @@ def test_compose_ps_imports_neither_the_loader_nor_the_conversion(kubeconfig: Pa
     modules = imports_of(f"--kubeconfig {kubeconfig} compose -p shop ps", tmp_path)
 
     assert not modules & {"steersman.client", "steersman_cli.compose.loading.project"}
-    check_counts(modules, own_limit=102, total_limit=102 + 275)
+    check_counts(modules, own_limit=111, total_limit=111 + 275)

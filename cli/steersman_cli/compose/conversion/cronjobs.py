@@ -6,10 +6,12 @@ all workloads. Only the cluster and `compose convert` see `spec.jobTemplate`.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion.notes import Notes
+
+if TYPE_CHECKING:  # `compose ps` starts sooner without it
+    from steersman_cli.compose.conversion.notes import Notes
 
 KIND: Final = "CronJob"
 FIELDS: Final = ("schedule", "timeZone", "concurrencyPolicy", "startingDeadlineSeconds", "suspend")
