@@ -65,6 +65,14 @@ def test_a_sleeping_service_is_asleep(cluster, namespace, start, compose):
     assert re.search("service web is asleep.*--deleted", compose("logs"))
 
 
+def test_cp_says_to_start_a_container_that_has_failed(cluster, start, compose, namespace):
+    start(web={"image": "x"})
+    (pod,) = cluster.client.list("pods", namespace)
+    pod["status"]["containerStatuses"][0] |= {"state": {"terminated": {"exitCode": 1}}, "ready": False}
+    cluster.client.update(pod, subresource="status")
+    assert re.search("start it with `steer .*start web`, or see `steer why", compose("cp web:/data .", 1))
+
+
 def test_a_finished_migration_is_completed(cluster, start, compose, namespace):
     waits = {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
     start(migrate={"image": "x"}, web=SERVICE | waits)

@@ -167,6 +167,8 @@ class Selection:
                 return f"the state of service {name} is {container.summary}: see `{why}`"
         if service.is_stopped or service.has_succeeded:
             return f"service {name} is not running: start it with `{start}`"
+        if service.containers and all(container.state == "exited" for container in service.containers):
+            return f"service {name} is not running: start it with `{start}`, or see `{why}`"
         return f"service {name} is not running: see `{why}`"
 
 
