@@ -35,6 +35,7 @@ from steersman_common.images import platforms
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
+from steersman_common.notfound import ignoring
 from steersman_common.process.scratch import scratch_directory
 from steersman_storage.images import archives, stored, transfer
 from steersman_storage.images.cluster_registry import ClusterRegistry
@@ -122,6 +123,9 @@ class Docker:
 
     def push_to_cluster(self, local: Reference, name: Reference) -> None:
         """Load an image of Docker into the cluster, as `name`. Raises BuildError, ApiError."""
+        with ClusterRegistry.of(self._cluster) as registry:
+            if _push_manifest_only(registry, name, self._inspect(local)):
+                return
         with tempfile.TemporaryDirectory(prefix="steer-image-", dir=scratch_directory()) as directory:
             path = Path(directory, "image.tar")
             with path.open("wb") as file:
@@ -139,6 +143,22 @@ class Docker:
     def _inspect(name: Reference) -> dict[str, Any]:
         result = subprocess.run(("docker", "image", "inspect", str(name)), capture_output=True, check=False)
         return dict(json.loads(result.stdout)[0]) if result.returncode == 0 else {}
+
+
+def _push_manifest_only(registry: ClusterRegistry, name: Reference, inspected: dict[str, Any]) -> bool:
+    """If `name` is this image already, push it without `docker save`, which copies all layers. Raises ApiError.
+
+    An image's ID is the digest of its configuration. With containerd's image store, it is that of its manifest.
+    """
+    with ignoring("NotFound"):
+        manifest = image_manifests.Manifest(*registry.manifest(name))
+        parts = [part["digest"] for part in image_manifests.parts_of(manifest.document)]
+        image_id = inspected.get("Id")
+        is_same = image_id == manifest.digest or parts == [image_id, *LocalImage.of(inspected).layers]
+        if parts and is_same and all(registry.has_blob(name, digest) for digest in parts):
+            registry.put_manifest(name, manifest.media_type, manifest.data, image_manifests.stored_tag(name))
+            return True
+    return False
 
 
 def _rename(lines: list[str], stage: Stage, image: str, new_name: str, *, is_base: bool) -> None:
