@@ -72,3 +72,33 @@ def test_current_dockerfile_features_work_with_any_builder(lab: Lab, tmp_path: P
     options = ("-f", str(directory / "features.Dockerfile"), "--secret", f"id=token,src={tmp_path / 'token'}")
     output = build(lab, "-t", "features:v1", "--no-load", "-o", "json", *options, str(directory / "context"))
     assert json.loads(output) == {"images": ["features:v1"]}
+
+
+COPYING = "FROM busybox\nCOPY version /\n"
+MOUNTING = "FROM busybox\nRUN --mount={},target=/from cp /from/version / && echo $RANDOM$RANDOM >/run-id\n"
+VERSION_SOURCES = {
+    "context": MOUNTING.format("source=."),
+    "stage": "FROM scratch AS files\nCOPY version /\n" + MOUNTING.format("from=files"),
+    "chain": "FROM scratch AS files\nCOPY version /\n"
+    + MOUNTING.format("from=files").replace("busybox", "busybox AS middle")
+    + MOUNTING.format("type=bind,from=middle"),
+    "image": MOUNTING.format("from=mounted:v1"),
+}
+
+
+@pytest.mark.parametrize("source", VERSION_SOURCES)
+def test_a_step_is_cached_exactly_if_its_mounted_files_are_unchanged(lab: Lab, tmp_path: Path, source: str) -> None:
+    (tmp_path / "Dockerfile").write_text(VERSION_SOURCES[source])
+    (tmp_path / "mounted.Dockerfile").write_text(COPYING)
+    run_ids = []
+    for number, version in enumerate(("one", "two", "one")):
+        (tmp_path / "version").write_text(f"{version}\n")
+        os.utime(tmp_path / "version", (number, number))
+        if source == "image":
+            build(lab, "-t", "mounted:v1", "-f", str(tmp_path / "mounted.Dockerfile"), str(tmp_path))
+        build(lab, "-t", "mounting:v1", str(tmp_path))
+        options = ("--image", "mounting:v1", "--restart", "Never", "--rm", "--attach", "--quiet")
+        printed, run_id = lab.steer("run", f"{source}-{number}", *options, "--", "cat", "/version", "/run-id").split()
+        assert printed == version
+        run_ids.append(run_id)
+    assert run_ids[0] == run_ids[2]

@@ -24,7 +24,7 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.process import program
 from steersman_cli.framework.session import Session
 from steersman_cli.images import buildah, copying, reach, targets
-from steersman_cli.images.building import builders
+from steersman_cli.images.building import builders, choice
 from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images import namespaces
@@ -133,7 +133,7 @@ def image() -> None:
 @click.option(
     "--builder",
     "program_name",
-    type=click.Choice(builders.PROGRAMS),
+    type=click.Choice(choice.PROGRAMS),
     help="Program that builds.  [default: $STEERSMAN_BUILDER, or the best one on this machine]",
 )
 @format_option

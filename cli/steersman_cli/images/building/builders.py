@@ -1,14 +1,12 @@
-"""Chooses the best builder on this machine, and gives it a Dockerfile that it can build."""
+"""Gives a builder a Dockerfile that it can build, and checks the result."""
 
 from __future__ import annotations
 
-import os
 import shutil
-import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import cache, partial
 from pathlib import Path
 from typing import Protocol
@@ -17,10 +15,10 @@ from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from steersman_cli.images import bases, buildah
 from steersman_cli.images.buildah import BuildError
-from steersman_cli.images.building import foreign
+from steersman_cli.images.building import choice, foreign, mounts
 from steersman_cli.images.building.docker import Docker
 from steersman_cli.images.dockerfile import files, parser
-from steersman_cli.images.dockerfile.features import Tool, version_in
+from steersman_cli.images.dockerfile.features import Feature, Tool
 from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.rewriting import GENERATED_CONTEXT, Rewriter
@@ -33,15 +31,6 @@ from steersman_common.images.reference import Reference, parse
 from steersman_common.process.scratch import scratch_directory
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.images.room import ScratchRoom
-
-PROGRAMS = ("docker", "buildah", "podman")  # in the order of preference
-OLDEST_DOCKER = (23,)  # the first version with named build contexts
-PROBE_TIMEOUT_S = 20  # a stopped Docker Desktop may never answer
-_VERSION_COMMANDS = {
-    "docker": ("version", "--format", "{{.Server.Version}}"),
-    "buildah": ("--version",),
-    "podman": ("info", "--format", "{{.Host.BuildahVersion}}"),
-}
 
 
 class Backend(Protocol):
@@ -59,43 +48,10 @@ class Backend(Protocol):
     def remove(self, name: Reference) -> None: ...
 
 
-def _output(*command: str) -> str:
-    with suppress(OSError, subprocess.SubprocessError):
-        return subprocess.run(command, capture_output=True, text=True, check=True, timeout=PROBE_TIMEOUT_S).stdout
-    return ""
-
-
-def _probe(program: str) -> Tool | None:
-    """The program, if it is installed and can build."""
-    usable = _output("docker", "buildx", "version") if program == "docker" else sys.platform == "linux"
-    version = version_in(_output(program, *_VERSION_COMMANDS[program])) if usable else None
-    if version is None or (program == "docker" and version < OLDEST_DOCKER):
-        return None
-    return Tool(program, "docker" if program == "docker" else "buildah", version)
-
-
-def choose(program: str | None, say: Callable[[str], None]) -> Tool:
-    """The named builder, or else Docker, or else the newer of buildah and Podman. Raises BuildError."""
-    program = program or os.environ.get("STEERSMAN_BUILDER")
-    if program and program not in PROGRAMS:
-        raise BuildError(f"STEERSMAN_BUILDER is {program}: set it to one of {', '.join(PROGRAMS)}")
-    if not program:
-        tools = [docker] if (docker := _probe("docker")) else [tool for tool in map(_probe, PROGRAMS[1:]) if tool]
-        if tools:
-            return max(tools, key=lambda tool: tool.version)
-        program = "buildah"
-    if program == "buildah":
-        buildah.ensure(say)
-    if tool := _probe(program):
-        return tool
-    needs = "be version 23 or newer, have the buildx plug-in and be running" if program == "docker" else "run on Linux"
-    raise BuildError(f"cannot build with {program}: `{program} info` must succeed, and the program must {needs}")
-
-
 @contextmanager
 def opened(cluster: ClusterConfig, say: Callable[[str], None], program: str | None = None) -> Iterator[Builder]:
     """A builder for a cluster. Raises BuildError."""
-    tool = choose(program, say)
+    tool = choice.choose(program, say)
     say(f"Building with {tool}")
     if tool.engine == "docker":
         yield Builder(tool, Docker(cluster, say), cluster, say)
@@ -143,6 +99,11 @@ class Builder:
                 with _naming_the_dockerfile(request):
                     context, prepared = self._prepare(request, evaluator, Path(directory))
                 try:
+                    if not self._tool.has(Feature.MOUNT_FROM):
+                        build = partial(self._backend.build, context, (), variables=variables)
+                        prepared = mounts.with_cache_keys(
+                            Request(context, prepared), evaluator, _used(request, evaluator), build, self._inspect_base
+                        )
                     self._backend.build(context, names, prepared, variables)
                 except BuildError as error:
                     need = "" if foreign.has_emulator() else foreign.emulator_need(evaluator, _used(request, evaluator))
@@ -272,12 +233,12 @@ class Builder:
     def _warn(self, file: Path | str, text: str) -> None:
         self._say(f"Warning: {file}, {text}")
 
-    def _inspect_base(self, image: str, platform: Platform) -> LocalImage:
+    def _inspect_base(self, image: str, platform: Platform, options: Sequence[str] = ()) -> LocalImage:
         """Describe a base image. A trivial build resolves the image as the real build does. Raises BuildError."""
         name = parse(f"localhost/steersman-inspect:{SystemEntropy().token(12)}")
         with tempfile.TemporaryDirectory(prefix="steer-build-", dir=scratch_directory()) as directory:
             Path(directory, "Dockerfile").write_text(f"FROM {image}\n", encoding="utf-8")
-            self._backend.build(directory, [name], ["--quiet", "--platform", str(platform)])
+            self._backend.build(directory, [name], ["--quiet", "--platform", str(platform), *options])
         base = self._backend.describe(name)
         self._backend.remove(name)
         return base

@@ -37,6 +37,7 @@ class Feature(Enum):
     NETWORK = Support("RUN --network", NEVER, ALWAYS)  # buildah's chroot isolation shares the machine's network
     RELATIVE_MOUNT = Support("a relative mount target", (1, 38), ALWAYS)
     BIND_MOUNT = Support("a bind mount", (1, 42), ALWAYS)  # in older versions, the cache ignores the mounted files
+    MOUNT_FROM = Support("a bind mount of a stage or an image", NEVER, ALWAYS)  # its cache ignores a stage's files
     WRITABLE_MOUNT = Support("a writable bind mount", (1, 39), ALWAYS)  # older versions write to the user's directory
     REQUIRED_SECRET = Support("`required` without a value", (1, 43), ALWAYS)
     PATTERN = Support("a pattern in a variable, as in ${NAME#prefix}", (1, 37), (26,))
@@ -111,8 +112,7 @@ def used_by(instruction: Instruction) -> Iterator[Feature]:
         if not mount.get("target", "/").startswith("/"):
             yield Feature.RELATIVE_MOUNT
         if mount.get("type", "bind") == "bind":
-            if "from" not in mount:
-                yield Feature.BIND_MOUNT
+            yield Feature.MOUNT_FROM if "from" in mount else Feature.BIND_MOUNT
             if is_writable(mount):
                 yield Feature.WRITABLE_MOUNT
         if "required" in mount:

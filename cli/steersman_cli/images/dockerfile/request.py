@@ -26,9 +26,13 @@ class Request:
 
     def with_file(self, file: Path) -> list[str]:
         """The options, with another Dockerfile."""
+        return self.with_value("--file", str(file))
+
+    def with_value(self, option: str, value: str) -> list[str]:
+        """The options, with another value for one of them."""
         previous = ["", *self.options]
-        others = [word for before, word in zip(previous, self.options, strict=False) if "--file" not in (before, word)]
-        return [*others, "--file", str(file)]
+        others = [word for before, word in zip(previous, self.options, strict=False) if option not in (before, word)]
+        return [*others, option, value]
 
     @property
     def dockerfile(self) -> Path | None:

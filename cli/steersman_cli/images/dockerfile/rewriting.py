@@ -162,6 +162,8 @@ class _Step:
             if Feature.RELATIVE_MOUNT in self._missing and not mount.get("target", "/").startswith("/"):
                 directory = self._rewriter.evaluator.working_directory(self._stage, self._instruction)
                 mount["target"] = posixpath.normpath(posixpath.join(directory, mount["target"]))
+            if Feature.MOUNT_FROM in self._missing and mount.get("type", "bind") == "bind" and mount.get("from"):
+                before += f"ARG {mount_argument(mount['from'])}=uncached\n"
             if Feature.BIND_MOUNT in self._missing and mount.get("type", "bind") == "bind" and "from" not in mount:
                 # An argument is part of the cache key of the RUN instructions that follow it.
                 before += (
@@ -268,6 +270,11 @@ class _Step:
     def _copy_generated(self, names: list[str], destination: str) -> str:
         flags = self._without("--link", "--parents", "--exclude", "--checksum", "--from").flags
         return " ".join(("COPY", f"--from={GENERATED_CONTEXT}", *flags, json.dumps([*names, destination])))
+
+
+def mount_argument(source: str) -> str:
+    """The argument whose value identifies the content of a mounted stage or image. See `building/mounts.py`."""
+    return f"STEERSMAN_FROM_{hashlib.sha256(source.encode(errors='surrogateescape')).hexdigest()[:8]}"
 
 
 def _mount_flag(mount: dict[str, str]) -> str:

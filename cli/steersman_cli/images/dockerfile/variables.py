@@ -165,15 +165,23 @@ class Evaluator:
         stages = self.dockerfile.stages
         needed = [stage for stage in stages if not target or stage.name == target.lower()][-1:]
         for stage in needed:  # the list grows meanwhile
-            others = (self.parent(stage), *map(self._stage_named, self._sources(stage)))
+            others = (self.parent(stage), *map(self.stage_named, self._sources(stage)))
             needed += [other for other in dict.fromkeys(others) if other and other not in needed]
         return [stage for stage in stages if stage in needed]
 
     def images(self, stages: Sequence[Stage]) -> set[str]:
         """The images that these stages start from, copy from or mount."""
         bases = {self.base(stage) for stage in stages if not self.parent(stage)}
-        sources = {source for stage in stages for source in self._sources(stage) if not self._stage_named(source)}
+        sources = {source for stage in stages for source in self._sources(stage) if not self.stage_named(source)}
         return (bases | sources) - {"scratch"}
+
+    def mounted(self, stage: Stage) -> Iterator[str]:
+        """The stages and images that a stage's RUN instructions bind-mount."""
+        for instruction in stage.instructions:
+            for value in instruction.flag_values("--mount"):
+                mount = mount_fields(expand(value, self.lookup(stage, instruction)))
+                if mount.get("type", "bind") == "bind" and mount.get("from"):
+                    yield mount["from"]
 
     def _sources(self, stage: Stage) -> Iterator[str]:
         for instruction in stage.instructions:
@@ -181,7 +189,7 @@ class Evaluator:
             for source in filter(None, (*instruction.flag_values("--from"), *mounted)):
                 yield expand(source, self.lookup(stage, instruction))
 
-    def _stage_named(self, name: str) -> Stage | None:
+    def stage_named(self, name: str) -> Stage | None:
         numbered = enumerate(self.dockerfile.stages)
         return next((stage for number, stage in numbered if name.lower() in (stage.name, str(number))), None)
 

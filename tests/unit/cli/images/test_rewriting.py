@@ -8,7 +8,7 @@ import urllib.request
 import pytest
 
 from steersman_cli.images.buildah import BuildError
-from steersman_cli.images.building import builders
+from steersman_cli.images.building import choice
 from steersman_cli.images.dockerfile import files, parser
 from steersman_cli.images.dockerfile.features import Tool
 from steersman_cli.images.dockerfile.rewriting import InstructionError, Rewriter
@@ -152,12 +152,12 @@ def test_a_flag_that_is_dropped_with_an_effect_gets_a_warning(rewrite, warnings)
 )
 def test_the_best_working_builder_is_chosen(monkeypatch, answers, chosen):
     monkeypatch.delenv("STEERSMAN_BUILDER", raising=False)
-    monkeypatch.setattr(builders.sys, "platform", "linux")
-    monkeypatch.setattr(builders, "_output", lambda *words: answers.get(" ".join(words[:2]), ""))
-    assert str(builders.choose(None, print)) == chosen
+    monkeypatch.setattr(choice.sys, "platform", "linux")
+    monkeypatch.setattr(choice, "_output", lambda *words: answers.get(" ".join(words[:2]), ""))
+    assert str(choice.choose(None, print)) == chosen
     if not chosen.startswith("docker"):
         with pytest.raises(BuildError, match="cannot build with docker"):
-            builders.choose("docker", print)
+            choice.choose("docker", print)
 
 
 def test_a_writable_mount_of_a_stage_is_warned_about(rewrite, warnings):
