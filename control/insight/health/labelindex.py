@@ -26,6 +26,10 @@ class LabelIndex(Generic[T]):
         candidates = (self._entries[position] for position in positions)
         return [item for labels, item in candidates if wanted.items() <= labels.items()]
 
+    def with_label(self, label: tuple[str, str], limit: int) -> list[T]:
+        """Return the first items that have a label."""
+        return [self._entries[position][1] for position in self._positions.get(label, [])[:limit]]
+
     def within(self, offered: Labels) -> list[T]:
         """Return the items that have some of these labels, and no others: the selectors that match them."""
         positions = sorted(position for label in offered.items() for position in self._by_rarest.get(label, ()))

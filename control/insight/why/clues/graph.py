@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -169,13 +169,18 @@ def named_in(view: View, text: str, namespace: str) -> Iterator[Key]:
 
 def users(view: View, target: Key) -> set[Key]:
     """Return the workloads, and the pods without one, that refer to an object, or did until their recent deletion."""
-    pods = (pod for pod in listed_keys(view, "Pod", target.namespace) if template_of(view, pod)[0] == pod)
-    workloads = (workload for kind in WORKLOADS for workload in listed_keys(view, kind, target.namespace))
-    return {
-        template_of(view, user)[0]
-        for user in (*workloads, *pods)
-        if any(use.target == target for use in uses(view, user))
-    }
+    return _users_by_target(view, target.namespace).get(target, set())
+
+
+@per_view
+def _users_by_target(view: View, namespace: str) -> dict[Key, set[Key]]:
+    pods = (pod for pod in listed_keys(view, "Pod", namespace) if template_of(view, pod)[0] == pod)
+    workloads = (workload for kind in WORKLOADS for workload in listed_keys(view, kind, namespace))
+    by_target: dict[Key, set[Key]] = {}
+    for user in (*workloads, *pods):
+        for use in uses(view, user):
+            by_target.setdefault(use.target, set()).add(template_of(view, user)[0])
+    return by_target
 
 
 @per_view
@@ -292,13 +297,19 @@ def neighbours(view: View, origin: Key) -> list[Key]:
 
 def _backends(view: View, namespace: str, selector: dict[str, str]) -> list[Key]:
     """Return the workloads whose pods match most of a selector, because a fault may be in one of the labels."""
-    if selector and (exact := _by_pod_labels(view, namespace).with_all(selector)):
+    if selector and (exact := selected_workloads(view, namespace, selector)):
         return exact
-    matches = {
-        workload: len(selector.items() & labels.items()) for workload, labels in pod_labels(view, namespace).items()
-    }
-    best = max((1, *matches.values()))
+    index = _by_pod_labels(view, namespace)
+    labels = pod_labels(view, namespace)
+    candidates = (workload for label in selector.items() for workload in index.with_label(label, MAX_RELATED))
+    matches = {workload: len(selector.items() & labels[workload].items()) for workload in candidates}
+    best = max(matches.values(), default=0)
     return [workload for workload, count in matches.items() if count == best]
+
+
+def selected_workloads(view: View, namespace: str, selector: Mapping[str, str]) -> list[Key]:
+    """Return the keys of `pod_labels` that match a selector."""
+    return _by_pod_labels(view, namespace).with_all(selector)
 
 
 @per_view

@@ -20,10 +20,18 @@ def is_similar(first: str, second: str) -> bool:
     >>> is_similar("front_end", "front-end"), is_similar("shop/api:1", "shop/app:1"), is_similar("shard-a", "shard-b")
     (True, False, False)
     """
-    words, others = (re.split(r"[-_./:]", name.lower()) for name in (first, second))
-    if len(words) != len(others):
-        return "".join(words) == "".join(others) and re.findall(r"\d+", first) == re.findall(r"\d+", second)
-    return all(map(_is_similar_word, words, others))
+    own, others = words(first), words(second)
+    if len(own) != len(others):
+        return "".join(own) == "".join(others) and numbers(first) == numbers(second)
+    return all(map(_is_similar_word, own, others))
+
+
+def words(name: str) -> list[str]:
+    return re.split(r"[-_./:]", name.lower())
+
+
+def numbers(name: str) -> list[str]:
+    return re.findall(r"\d+", name)
 
 
 def meant(name: str, existing: Iterable[str]) -> str:
@@ -51,8 +59,13 @@ def is_variant(host: str, service: str) -> bool:
     return all(_has_word(named, word) for word in asked) or all(_has_word(asked, word) for word in named)
 
 
-def _has_word(words: Iterable[str], word: str) -> bool:
-    for other in words:
+def variant_words(name: str) -> set[str]:
+    """Return the beginnings of a name's words. Of two variants, one has all of the other's."""
+    return {word[:SHORTEST_PREFIX] for word in name.split("-") if word not in FILLERS}
+
+
+def _has_word(others: Iterable[str], word: str) -> bool:
+    for other in others:
         shorter, longer = sorted((word, other), key=len)
         if word == other or (len(shorter) >= SHORTEST_PREFIX and longer.startswith(shorter) and longer.isalpha()):
             return True
@@ -73,7 +86,7 @@ def _is_similar_word(first: str, second: str) -> bool:
     if first == second:
         return True
     length = max(len(first), len(second))
-    if length < SHORTEST_WORD or re.findall(r"\d+", first) != re.findall(r"\d+", second):
+    if length < SHORTEST_WORD or numbers(first) != numbers(second):
         return False
     # Compare the words from their first difference on: two swapped letters, or one wrong, extra or missing letter.
     start = next(index for index in range(length) if first[index : index + 1] != second[index : index + 1])

@@ -11,12 +11,13 @@ import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial, wraps
 from itertools import takewhile
-from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar, cast, overload
+from typing import Any, Concatenate, Final, NamedTuple, ParamSpec, TypeVar, cast, overload
 
 import msgspec
 
 from control.images.names import NamedImage
 from control.insight.health.cluster import MARKERS, Cluster, last_seen
+from control.insight.health.labelindex import LabelIndex
 from control.insight.why.cluster.inspector import Inspector
 from control.insight.why.cluster.source import PAGE, RevisionFilter, Source, Written
 from control.registry import Registry, Resource
@@ -40,6 +41,17 @@ P = ParamSpec("P")
 MeasureClaim = Callable[[str, str], Document | None]
 # Takes a namespace and a log, and returns the log's last lines.
 ReadLog = Callable[[str, LogReference], Sequence[str] | None]
+
+
+class _Metadata(msgspec.Struct):
+    labels: dict[str, str] | None = None
+
+
+class _Labelled(msgspec.Struct):
+    metadata: _Metadata
+
+
+_LABELLED: Final = msgspec.json.Decoder(_Labelled)
 
 
 class UndoEffects(NamedTuple):
@@ -99,6 +111,7 @@ class View:
         self._values: dict[str, KeyValue | None] = {}
         self._pages: dict[tuple[str, str, str], Sequence[KeyValue]] = {}
         self._label_keys: dict[tuple[str, str, str], Sequence[str] | None] = {}
+        self._label_indexes: dict[tuple[str, str], LabelIndex[KeyValue]] = {}
         self._events: dict[str, dict[str, list[Event]]] = {}  # by namespace and UID; replaces a missing index
         self._lists: dict[tuple[type[KubeObject], str, Selector | None], Sequence[KubeObject]] = {}
 
@@ -153,16 +166,26 @@ class View:
             resource = self.stored_kind(api_version.rpartition("/")[0], name)
         if resource is None:
             return []
-        keys: Sequence[str] | None = None
-        if selector is not None and (equal := selector.equalities()):
-            indexed = [self._labelled(resource, namespace, f"{key}={value}") for key, value in equal.items()]
-            keys = min((each for each in indexed if each is not None), key=len, default=None)
-        objects: Sequence[Any]
-        if selector is not None and keys is None:
-            objects = self.list(kind, namespace)
+        if selector is None:
+            return [_decoded(kind, kv) for kv in self._load_all(resource, namespace, None)]
+        objects: Iterable[Any]
+        if equal := selector.equalities():
+            objects = (_decoded(kind, kv) for kv in self._candidates(resource, namespace, equal))
         else:
-            objects = [_decoded(kind, kv) for kv in self._load_all(resource, namespace, keys)]
-        return objects if selector is None else [obj for obj in objects if selector.matches(_labels(obj))]
+            objects = self.list(kind, namespace)
+        return [obj for obj in objects if selector.matches(_labels(obj))]
+
+    def _candidates(self, resource: Resource, namespace: str, labels: Mapping[str, str]) -> Iterable[KeyValue]:
+        """Return the objects with these labels, and perhaps others. The store's index serves only its newest revision."""
+        indexed = [self._labelled(resource, namespace, f"{key}={value}") for key, value in labels.items()]
+        if all(keys is not None for keys in indexed):
+            return self._load_all(resource, namespace, min((keys or () for keys in indexed), key=len))
+        if (scope := (resource.qualified, namespace)) not in self._label_indexes:
+            stored = self._load_all(resource, namespace, None)
+            self._label_indexes[scope] = LabelIndex(
+                (_LABELLED.decode(kv.value).metadata.labels or {}, kv) for kv in stored
+            )
+        return self._label_indexes[scope].with_all(labels)
 
     def _labelled(self, resource: Resource, namespace: str, label: str) -> Sequence[str] | None:
         """Return the keys of the objects with a label, or None without an index."""

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from control.insight.health.labelindex import LabelIndex
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph, spelling
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import Explanation, Field, Grade, label, wrong
 from control.insight.why.fixes import Fix, advise_check, fix_spec
 from control.insight.why.observe.network import connections
@@ -65,10 +66,19 @@ def _near_names(view: View, client: Pod, namespace: str, name: str) -> list[str]
         return []
     if typo := missing.meant(view, key):
         return [typo]
-    others = (
-        service for service in view.list(Service, namespace) if not selects(service, client) and not is_virtual(service)
+    index = _services_by_words(view, namespace)
+    words = dict.fromkeys(spelling.variant_words(name), "")
+    candidates = (*index.with_all(words), *index.within(words))
+    others = {service.name for service in candidates if not selects(service, client) and not is_virtual(service)}
+    return sorted(
+        (other for other in others if spelling.is_variant(name, other)), key=lambda other: (len(other), other)
     )
-    return sorted((service.name for service in others if spelling.is_variant(name, service.name)), key=len)
+
+
+@per_view
+def _services_by_words(view: View, namespace: str) -> LabelIndex[Service]:
+    services = view.list(Service, namespace)
+    return LabelIndex((dict.fromkeys(spelling.variant_words(service.name), ""), service) for service in services)
 
 
 def unpublished(view: View, client: Pod, host: str) -> Explanation | None:

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from control.insight.health.demand import unserved_pods
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.clues import graph, spelling
-from control.insight.why.cluster.view import View, cluster_of
+from control.insight.why.clues import graph
+from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, Field, label, listed, wrong
 from control.insight.why.fixes import advise_check, fix_spec
+from control.insight.why.observe.network import nearpods
 from control.insight.why.observe.pods import listeners
 from steersman.selectors import from_labels
 from steersman.types import Pod, Service
@@ -22,7 +21,6 @@ from steersman_common.text.shell import shell_command
 
 UNREACHABLE: Final = "is unreachable"
 MAX_CANDIDATES: Final = 2  # the most label sets that are suggested for a selector that matches no pod
-GENERIC_WORDS: Final = frozenset(("app", "deploy", "deployment", "pod", "service", "svc"))  # in the names of objects
 
 
 def unmatched(view: View, service: Service) -> Explanation:
@@ -36,8 +34,10 @@ def unmatched(view: View, service: Service) -> Explanation:
     )
     if service.metadata.controller is not None:
         return _of_operator(view, service, cause)
-    candidates = _candidates(view, service)
-    nearest = _unserved(view, service, list(candidates.values())) or list(candidates.values())
+    scope = view, service.namespace, tuple(selector)
+    of_pods = nearpods.of_pods(*scope)
+    candidates = of_pods.all
+    nearest = nearpods.of_unserved_pods(*scope).closest(selector) or of_pods.closest(selector)
     fix = fix_spec("create the pods, or correct the selector", service)
     if labels := meant(view, service):
         text = labels_text(labels)
@@ -49,7 +49,7 @@ def unmatched(view: View, service: Service) -> Explanation:
         else:
             cause = cause.wrapped("{cause}, but a workload's template has {labels}", labels=text)
     elif len(candidates) == 1:
-        cause = cause.wrapped("{cause}, and the pods there have {labels}", labels=next(iter(candidates)))
+        cause = cause.wrapped("{cause}, and the pods there have {labels}", labels=labels_text(candidates[0].labels))
     elif not candidates and (elsewhere := sorted({pod.namespace for pod in view.list(Pod, "", from_labels(selector))})):
         cause = cause.wrapped(
             "{cause} (matching pods are in namespace {namespaces}, where the Service cannot select them)",
@@ -78,52 +78,17 @@ def meant(view: View, service: Service) -> dict[str, str]:
     selector = service.spec.selector
     if service.metadata.controller is not None:
         return {}
-    if any(selector.items() <= labels.items() for labels in graph.pod_labels(view, service.namespace).values()):
+    if graph.selected_workloads(view, service.namespace, selector):
         return {}  # it was right for a workload that has been deleted
-    of_pods = [pod.metadata.labels for pod in _candidates(view, service).values()]
-    if similar := _near(selector, of_pods) or _near(selector, _template_labels(view, service.namespace)):
-        return similar[0] if len(similar) == 1 else {}
-    pods = _unserved(view, service, _active_pods(view, service))
-    options = {labels_text(labels): (labels, pod) for pod in pods if (labels := _adapted(service, pod))}
+    scope = view, service.namespace, tuple(selector)
+    if similar := nearpods.of_pods(*scope).near(selector) or nearpods.of_templates(*scope).near(selector):
+        return dict(similar[0]) if len(similar) == 1 else {}
+    options = nearpods.adaptations(view, service)
     if len(options) != 1:
         return {}
-    ((labels, pod),) = options.values()
+    ((labels, pod),) = options
     has_same_values = set(labels.values()) == set(selector.values())
     return labels if has_same_values or _serves(view, service, pod) else {}
-
-
-def _near(selector: Mapping[str, str], label_sets: Sequence[dict[str, str]]) -> list[dict[str, str]]:
-    """Return the different selectors of which this one may be a misspelling."""
-    similar = [{key: labels[key] for key in selector} for labels in label_sets if spelling.is_near(selector, labels)]
-    return list({labels_text(labels): labels for labels in similar}.values())
-
-
-def _template_labels(view: View, namespace: str) -> list[dict[str, str]]:
-    """Return the labels of the workloads' templates. A workload may be unable to create its pods."""
-    workloads = graph.pod_labels(view, namespace).items()
-    return [labels for key, labels in workloads if key.kind != "v1/Pod" and view.get(key.kind, namespace, key.name)]
-
-
-def _adapted(service: Service, pod: Pod) -> dict[str, str]:
-    """Adapt a selector to a pod that has its value under another key, or whose label is the Service's own name.
-
-    Any other value, such as a version or a role, may have been chosen on purpose.
-    """
-    labels = pod.metadata.labels
-    adapted = {}
-    for key, value in service.spec.selector.items():
-        other_keys = [name for name in labels if labels[name] == value]
-        if key in labels and (labels[key] == value or _words(labels[key]) == _words(service.name)):
-            adapted[key] = labels[key]
-        elif key not in labels and len(other_keys) == 1:
-            adapted[other_keys[0]] = value
-        else:
-            return {}
-    return adapted
-
-
-def _words(name: str) -> set[str]:
-    return set(re.split(r"[-_.]", name.lower())) - GENERIC_WORDS
 
 
 def _serves(view: View, service: Service, pod: Pod) -> bool:
@@ -135,28 +100,6 @@ def _serves(view: View, service: Service, pod: Pod) -> bool:
         return False
     (reply,) = view.nodes.sockets([pod], lambda _pod: sorted(targets))
     return isinstance(reply, Sockets) and any(port in targets for _, port in listeners.open_ports(reply))
-
-
-def _candidates(view: View, service: Service) -> dict[str, Pod]:
-    """Return one pod for each set of values for the selector's keys, the closest first."""
-    selector = service.spec.selector
-    candidates: dict[str, Pod] = {}
-    for pod in sorted(
-        _active_pods(view, service), key=lambda pod: -len(pod.metadata.labels.items() & selector.items())
-    ):
-        if own := {key: pod.metadata.labels[key] for key in selector if key in pod.metadata.labels}:
-            candidates.setdefault(labels_text(own), pod)
-    return candidates
-
-
-def _active_pods(view: View, service: Service) -> list[Pod]:
-    """Return the pods that a corrected selector could make endpoints."""
-    return [pod for pod in view.list(Pod, service.namespace) if not (pod.finished or pod.deleting)]
-
-
-def _unserved(view: View, service: Service, pods: Sequence[Pod]) -> list[Pod]:
-    unserved = {pod.name for pod in cluster_of(view).shared(unserved_pods, service.namespace)}
-    return [pod for pod in pods if pod.name in unserved]
 
 
 def labels_text(labels: Mapping[str, str]) -> str:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from difflib import get_close_matches
 from typing import Final
 
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph, spelling
+from control.insight.why.clues.names import Names
 from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import Explanation, Field, listed, waiting, wrong
 from control.insight.why.fixes import Fix
@@ -105,24 +105,23 @@ def other_namespaces(view: View, key: graph.Key) -> list[str]:
 
 
 def _similar(view: View, key: graph.Key) -> list[str]:
-    if name := meant(view, key):
-        return [name]
-    return get_close_matches(key.name, _alternatives(view, key), 1)
+    name = meant(view, key) or _alternatives(view, key).closest(key.name)
+    return [name] if name else []
 
 
-def _alternatives(view: View, key: graph.Key) -> list[str]:
+def _alternatives(view: View, key: graph.Key) -> Names:
     has_existed = view.writes(*key)  # so its name is right
-    return [] if has_existed else _existing_names(view, key.kind, key.namespace)
+    return Names(()) if has_existed else _existing_names(view, key.kind, key.namespace)
 
 
 @per_view
-def _existing_names(view: View, kind: str, namespace: str) -> list[str]:
-    return [obj["metadata"]["name"] for obj in view.list(kind, namespace)]
+def _existing_names(view: View, kind: str, namespace: str) -> Names:
+    return Names(obj["metadata"]["name"] for obj in view.list(kind, namespace))
 
 
 def meant(view: View, key: graph.Key) -> str:
     """Return the existing object whose name was mistyped as that of a missing one, or ""."""
-    return spelling.meant(key.name, _alternatives(view, key))
+    return _alternatives(view, key).meant(key.name)
 
 
 def meant_by(view: View, user: graph.Key, key: graph.Key) -> str:

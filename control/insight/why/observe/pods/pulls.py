@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from difflib import get_close_matches
 from typing import Final
 
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.clues import graph, spelling
+from control.insight.why.clues import graph
+from control.insight.why.clues.names import Names
 from control.insight.why.cluster.view import View, per_view
 from control.insight.why.explanation import label
 from control.insight.why.fixes import Advice, Fix, Reason, Remedy, advise, fix_container
@@ -104,23 +104,21 @@ def correction(view: View, pod: Pod, container: Container, workload: str) -> Fix
 
 
 def meant_image(view: View, namespace: str, image: str) -> str:
-    known = _known_images(view, namespace)
-    name = _short_image(image)
-    return "" if name in known else spelling.meant(name, known)
+    return _known_images(view, namespace).meant(_short_image(image))
 
 
 def _similar_image(view: View, namespace: str, image: str) -> str:
     """Return an image in the cluster whose name is nearly the same, such as another version, or ""."""
-    matches = get_close_matches(_short_image(image), _known_images(view, namespace), 1, 0.8)
-    return meant_image(view, namespace, image) or next((name for name in matches if name != _short_image(image)), "")
+    closest = _known_images(view, namespace).closest(_short_image(image), cutoff=0.8)
+    return meant_image(view, namespace, image) or (closest if closest != _short_image(image) else "")
 
 
 @per_view
-def _known_images(view: View, namespace: str) -> set[str]:
+def _known_images(view: View, namespace: str) -> Names:
     """Return the images on the nodes, and those of ready pods, for a user who may not list nodes."""
     names = {name for node in view.list(Node) for cached in node.status.images for name in cached.names}
     names.update(container.image for pod in view.list(Pod, namespace) if pod.ready for container in pod.spec.containers)
-    return {_short_image(name) for name in names if "@" not in name}
+    return Names(_short_image(name) for name in names if "@" not in name)
 
 
 @per_view

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import Final
 
 import msgspec
@@ -11,7 +12,7 @@ from control.insight.why.clues import graph
 from control.insight.why.clues.story import writer
 from control.insight.why.cluster.view import View
 from control.insight.why.explanation import listed, several
-from control.insight.why.observe.scheduling.placement import PROFILE, node_table
+from control.insight.why.observe.scheduling.table import PROFILE, node_table
 from control.scheduler.decide import rate
 from control.scheduler.pod import pod_info
 from control.store.interface import CompactedError
@@ -47,7 +48,8 @@ def explain(view: View, document: Document) -> Finding | None:
     if binding.cause.actor != "scheduler":
         return Finding(text=f"{writer(binding.cause.actor)} bound it to {node}")
     try:
-        reason = _reason(view.at(binding.kv.mod_revision - 1), pod, node)
+        with closing(view.at(binding.kv.mod_revision - 1)) as past:
+            reason = _reason(past, pod, node)
     except CompactedError:
         reason = "the reason is no longer in the history"
     return Finding(text=f"the scheduler chose {node}: {reason}", revision=binding.kv.mod_revision) if reason else None

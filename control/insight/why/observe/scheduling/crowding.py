@@ -10,15 +10,15 @@ from collections.abc import Sequence
 import msgspec
 import numpy as np
 
-from control.insight.why.cluster.view import View, per_view
+from control.insight.why.cluster.view import View
 from control.insight.why.observe.scheduling.choice import TIE
-from control.insight.why.observe.scheduling.placement import PROFILE, node_table
+from control.insight.why.observe.scheduling.table import PROFILE, node_table
 from control.scheduler.decide import FilterCache, passing, rate
-from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import pod_info
 from control.views.kinds import Pod
 from steersman import types
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.pods.references import claim_names
 from steersman_common.pods.replicas import binding_claim, share_one_node
 
 
@@ -32,9 +32,11 @@ def better_node(view: View, deployment: types.Deployment, running: Sequence[type
     if not (view.may_list(types.Node, "") and view.may_list(Pod, "")):
         return ""
     pod = view.get(Pod, deployment.namespace, running[0].name)
-    if pod is None or binding_claim(running, view.list(PersistentVolumeClaim, deployment.namespace)):
+    stored = (view.get(PersistentVolumeClaim, deployment.namespace, name) for name in claim_names(running[0]))
+    claims = (claim for claim in stored if claim is not None)
+    if pod is None or binding_claim(running, claims):
         return ""
-    nodes = _nodes(view)
+    nodes = node_table(view)
     own = nodes.rows.get(pod.spec.node_name)
     replacement = msgspec.structs.replace(pod_info(pod), node_name="")
     feasible, _ = passing(nodes, replacement, PROFILE, FilterCache())
@@ -44,8 +46,3 @@ def better_node(view: View, deployment: types.Deployment, running: Sequence[type
     scores = rate(nodes, replacement, PROFILE, feasible)
     best = max(others, key=lambda row: float(scores[row]))
     return "" if feasible[own] and scores[best] - scores[own] < TIE else nodes.names[best]
-
-
-@per_view
-def _nodes(view: View) -> NodeTable:
-    return node_table(view)

@@ -7,16 +7,15 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from control.insight.health.bindings import write_failure
+from control.insight.health.relations import users_of
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, as_clause, wrong
 from control.insight.why.fixes import Advice, Remedy, advise
 from steersman import quantity
-from steersman.types import Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.nodes.recovery import recover_command
-from steersman_common.pods.references import claim_names
 from steersman_common.volumes import builder, holds
 from steersman_common.volumes.failover import STALLED
 from steersman_common.volumes.local import DISK_FULL, RESIZE_FAILED, SELECTED_NODE, is_unlimited, node_of
@@ -40,7 +39,7 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
         cause = Cause("expansion-failed", "{object}: {message}", object=Ref.of(claim), message=error.message)
         return wrong("cannot be expanded", cause, remedy)
     if claim.status.grows_on_node:
-        pods = [pod for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod) and not pod.finished]
+        pods = [pod for pod in users_of(claim, cluster_of(view)) if not pod.finished]
         text = "if this persists, recreate the pod that uses the claim"
         restart: Remedy = text
         if pods and all(pod.metadata.controller for pod in pods):

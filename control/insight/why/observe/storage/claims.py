@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.insight.health.claims import dead_node, failover_condition, only_node
+from control.insight.health.relations import users_of
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
@@ -309,7 +310,7 @@ def volumes_in(pod: Pod, message: str) -> Iterator[Field]:
 
 
 def _users(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
-    users = [pod.name for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod)]
+    users = [pod.name for pod in users_of(claim, cluster_of(view))]
     return (Finding(text=f"used by {listed(users)}" if users else "no pod uses it"),)
 
 

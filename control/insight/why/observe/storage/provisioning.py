@@ -5,11 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+import msgspec
+
 from control.controllers.workloads.statefulset_pods import is_claim_of
+from control.insight.health.relations import users_of
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of, per_view
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -25,9 +28,7 @@ from control.insight.why.observe.objects import missing
 from control.insight.why.observe.storage import copies
 from control.scheduler.volumes import WAIT, class_of, incompatible, other_class, unfit
 from control.views import kinds as views
-from steersman.types import Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.pods.references import claim_names
 from steersman_common.volumes import failover
 from steersman_common.volumes.data import RESTORING, unfinished_restore_advice
 from steersman_common.wellknown import NO_PROVISIONER
@@ -55,7 +56,7 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
         classes = listed(existing.name for existing in view.list(StorageClass))
         remedy: Remedy = f"create that class, or delete the claim and recreate it with an existing class ({classes})"
         meant = missing.meant(view, graph.key(view, "StorageClass", "", name))
-        has_volumes = any(class_of(volume) == name for volume in view.list(PersistentVolume))
+        has_volumes = name in _volumes_by_class(view)
         if meant and not (has_volumes or is_from_template(view, claim.namespace, claim.name)):
             fix = fix_spec(
                 f"recreate the claim, which has no data yet, with the class {meant}", claim, storageClassName=meant
@@ -76,7 +77,7 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             "clone-failed", "{object} cannot be cloned: {message}", object=Ref.of(claim), message=failed.message
         )
         return wrong(STATE, cause, "remove that cause. The clone is then tried again")
-    is_used = any(claim.name in claim_names(pod) for pod in view.list(Pod, claim.namespace))
+    is_used = bool(users_of(claim, cluster_of(view)))
     if storage_class is not None and storage_class.volume_binding_mode == WAIT and not is_used:
         cause = Cause(
             "awaiting-consumer", "{object} waits for its first consumer, and no pod uses it yet", object=Ref.of(claim)
@@ -182,43 +183,55 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
 
 def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     """Why the unused volumes of the claim's class do not bind. A class of static volumes needs no StorageClass."""
-    reasons: list[Reason] = []
+    volume = _most_telling_volume(view, claim)
+    if volume is None:
+        return None
+    if mismatch := unfit(volume, claim):
+        cause = Cause(
+            "volume-mismatch",
+            "{object} does not match claim {claim}: {mismatch}",
+            object=Ref.of(volume),
+            claim=claim.name,
+            mismatch=mismatch,
+        )
+        return wrong(STATE, cause, "change the claim, or create a matching volume")
+    patch = '{"spec":{"claimRef":null}}'
+    cause = Cause(
+        "volume-released",
+        "{object} matches claim {claim}, but is Released and still reserved for a deleted claim",
+        object=Ref.of(volume),
+        claim=claim.name,
+    )
+    remedy: Remedy = advise(
+        "release the volume for reuse, with its data", "steer patch pv {} --type merge -p {}", volume.name, patch
+    )
+    if (owner := volume.spec.claim_ref) is not None and owner.namespace != claim.namespace:
+        remedy = f"create a matching volume, because this one has the data of namespace {owner.namespace}"
+    return wrong(STATE, cause, remedy)
+
+
+def _most_telling_volume(view: View, claim: PersistentVolumeClaim) -> PersistentVolume | None:
+    """Return a Released volume that matches, or else an unused one that does not. None if a volume can still bind.
+
+    Claims with the same request share the answer, so each of them is not compared with every volume.
+    """
+    request = _most_telling_volume, class_of(claim), msgspec.json.encode(claim.spec)
+    if request not in view.results:
+        of_class = _volumes_by_class(view).get(class_of(claim), ())
+        unused = [volume for volume in of_class if volume.status.phase != "Bound"]
+        matching = [volume for volume in unused if not unfit(volume, claim)]
+        may_bind = any(volume.status.phase != "Released" for volume in matching)
+        view.results[request] = None if may_bind else next(iter(matching[-1:] or unused), None)
+    chosen: PersistentVolume | None = view.results[request]
+    return chosen
+
+
+@per_view
+def _volumes_by_class(view: View) -> dict[str, list[PersistentVolume]]:
+    volumes: dict[str, list[PersistentVolume]] = {}
     for volume in view.list(PersistentVolume):
-        if class_of(volume) != class_of(claim) or volume.status.phase == "Bound":
-            continue
-        if mismatch := unfit(volume, claim):
-            reasons.append(
-                (
-                    Cause(
-                        "volume-mismatch",
-                        "{object} does not match claim {claim}: {mismatch}",
-                        object=Ref.of(volume),
-                        claim=claim.name,
-                        mismatch=mismatch,
-                    ),
-                    "change the claim, or create a matching volume",
-                )
-            )
-        elif volume.status.phase == "Released":
-            patch = '{"spec":{"claimRef":null}}'
-            cause = Cause(
-                "volume-released",
-                "{object} matches claim {claim}, but is Released and still reserved for a deleted claim",
-                object=Ref.of(volume),
-                claim=claim.name,
-            )
-            remedy: Remedy = advise(
-                "release the volume for reuse, with its data",
-                "steer patch pv {} --type merge -p {}",
-                volume.name,
-                patch,
-            )
-            if (owner := volume.spec.claim_ref) is not None and owner.namespace != claim.namespace:
-                remedy = f"create a matching volume, because this one has the data of namespace {owner.namespace}"
-            reasons.insert(0, (cause, remedy))
-        else:
-            return None
-    return wrong(STATE, *reasons[0]) if reasons else None
+        volumes.setdefault(class_of(volume), []).append(volume)
+    return volumes
 
 
 def is_from_template(view: View, namespace: str, claim: str) -> bool:
