@@ -13,7 +13,7 @@ import json
 import math
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import fields
 from hashlib import sha256
 from pathlib import Path
 from types import SimpleNamespace
@@ -23,12 +23,13 @@ import grpc
 import grpc.aio
 import msgspec
 
+from bench.hollowsession import HollowSession, Record
 from control.ca.certificates import CertificateAuthority
 from control.ca.files import PkiFolder
 from control.simulation.pods.host import Host, Step
 from control.simulation.pods.pod import SimulatedPod, record_events
 from node.controlplane.credentials import new_key
-from node.controlplane.session import ControlPlane, Handler, Lease
+from node.controlplane.session import Lease
 from node.host.isolation import keep_running
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.document import Document
@@ -53,47 +54,6 @@ async def _sleep(seconds: float) -> None:
     await asyncio.sleep(max(seconds, POLL_S))
 
 
-@dataclass(slots=True)
-class Record:
-    """The heartbeat and session statistics of all hollow nodes in this process."""
-
-    heartbeats: int = 0
-    worst_s: float = 0.0  # the longest time from sending a heartbeat to its acknowledgement
-    late_s: float = 0.0  # the scheduling delay in this process, which is included in `worst_s`
-    begun: int = 0  # sessions that were established
-    lost: int = 0  # sessions that were lost
-
-    def reset(self) -> None:
-        self.heartbeats = self.begun = self.lost = 0
-        self.worst_s = self.late_s = 0.0
-
-    def observe(self, seconds: float) -> None:
-        self.heartbeats += 1
-        self.worst_s = max(self.worst_s, seconds)
-
-
-class _Session(ControlPlane):
-    """A hollow node's session.
-
-    The shared semaphore `dialling` limits concurrent TLS handshakes. Thousands at once would all time out on one CPU.
-    """
-
-    dialling: asyncio.Semaphore
-    _dials = False
-
-    async def dial(self) -> tuple[str, grpc.aio.Channel]:
-        if not self._dials:
-            self._dials = await self.dialling.acquire()
-        return await super().dial()
-
-    def dialled(self) -> None:
-        self._dials = False
-        self.dialling.release()
-
-    def unpack(self, packed: bytes, handler: Handler) -> None:
-        """Skip decoding the changes that all nodes receive. Real nodes decode them on their own CPUs."""
-
-
 class HollowNode:
     """A simulated node. `run` keeps its session open until cancelled."""
 
@@ -115,7 +75,7 @@ class HollowNode:
         trust = grpc.ssl_channel_credentials(authority.certificate_pem, key, authority.sign_node(request, name))
         null_metric = SimpleNamespace(set=lambda _: None, inc=lambda: None)
         metrics: Any = SimpleNamespace(session=null_metric, sessions=null_metric, heartbeat=record)
-        self.control = _Session(
+        self.control = HollowSession(
             members,
             lambda address: grpc.aio.secure_channel(address, trust, options=PATIENT_OPTIONS),
             Lease(0.0, -1e9),
@@ -125,6 +85,7 @@ class HollowNode:
             _sleep,
             save_members=lambda _: None,
         )
+        self.control.record = record
         self._host = self.host_type(clock)
         self._pods: dict[str, tuple[Pod, int]] = {}
         self._simulated: dict[str, SimulatedPod] = {}
@@ -150,7 +111,7 @@ class HollowNode:
         self.connected = True
         self.control.dialled()
         self._record.begun += 1
-        self._report(list(self._pods))
+        asyncio.get_running_loop().call_soon(self._report, list(self._pods))  # the session sends nothing before then
 
     def changes(self, changes: node_pb2.Changes) -> None:
         to_report = []
@@ -241,7 +202,6 @@ class HollowNode:
 
     def disconnected(self) -> None:
         self.connected = False
-        self._record.lost += 1
 
 
 class _SlowHost(Host):
@@ -272,7 +232,7 @@ async def _watch(record: Record, clock: Clock) -> None:
 async def serve(members: Sequence[str], pki: Path, count: int, at_once: int, detailed: int = 0) -> None:
     """Run `count` nodes until standard input ends. For each input line, print the statistics since the previous line."""
     clock, entropy, record = SystemClock(), SystemEntropy(), Record()
-    _Session.dialling = asyncio.Semaphore(at_once)
+    HollowSession.dialling = asyncio.Semaphore(at_once)
     authority = PkiFolder(pki).authority(clock)
     kind = DetailedNode if detailed else HollowNode
     nodes = [kind(f"hollow-{number}", members, authority, record, clock, entropy) for number in range(count)]
@@ -283,7 +243,7 @@ async def serve(members: Sequence[str], pki: Path, count: int, at_once: int, det
     try:
         while await loop.run_in_executor(None, sys.stdin.readline):
             connected = sum(node.connected for node in nodes)
-            counts = {name: getattr(record, name) for name in ("heartbeats", "worst_s", "late_s", "begun", "lost")}
+            counts = {entry.name: getattr(record, entry.name) for entry in fields(record)} | {"lost": record.lost}
             oldest = min(node.control.lease.acknowledged for node in nodes)  # monotonic time, valid across processes
             print(json.dumps({"connected": connected, "oldest_answer": oldest, **counts}), flush=True)
             record.reset()

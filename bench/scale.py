@@ -126,6 +126,9 @@ async def _growing(
     await crowd.ask()
     yield at_most("worst heartbeat since", crowd.worst_s, "s", 1)
     yield at_most("sessions lost", crowd.lost, "", 0)
+    if size.members > 1:
+        yield Figure("sessions that the leader handed over to followers", crowd.handed_over, "")
+        yield at_most("the longest handover", crowd.handover_s, "s", size.lease_s / 2)
 
 
 async def _figures(topology: Topology, size: Size) -> AsyncIterator[Figure]:

@@ -8,7 +8,8 @@ import signal
 import pytest
 
 from bench.crowd import count_lost_nodes, scaled
-from bench.hollow import HollowNode, Record, _Session
+from bench.hollow import HollowNode
+from bench.hollowsession import HollowSession, Record
 from control.ca.files import PkiFolder
 from node.controlplane.credentials import new_key
 from steersman.clock import SystemClock, SystemEntropy
@@ -45,7 +46,7 @@ async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(wor
     followers = [name for name in NAMES if name != leader]
     clock, record = SystemClock(), Record()
     authority = PkiFolder(world.member(leader).pki).authority(clock)
-    _Session.dialling = asyncio.Semaphore(8)
+    HollowSession.dialling = asyncio.Semaphore(8)
     known = [world.member(leader).grpc]
     nodes = [HollowNode(f"node-{number}", known, authority, record, clock, SystemEntropy()) for number in range(8)]
     tasks = [asyncio.create_task(node.run()) for node in nodes]
@@ -65,13 +66,14 @@ async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(wor
 
             start(leader)
             await world.led(*NAMES)
-            await world.until(lambda: record.lost == 4 and all(node.connected for node in nodes))
+            await world.until(lambda: record.handed_over == 4 and all(node.connected for node in nodes))
+            assert not record.losses
             (victim,) = set(followers) - {second}
             assert serving(second) == 4, "the new leader has handed its sessions over, and has begun no others"
 
             at_victim = serving(victim)
             world.member(victim).end(signal.SIGKILL)
-            await world.until(lambda: record.lost == 4 + at_victim and all(node.connected for node in nodes))
+            await world.until(lambda: record.lost == at_victim and all(node.connected for node in nodes))
             await scaled(client, 16)
             assert await count_lost_nodes(client) == 0
     finally:
