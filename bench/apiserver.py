@@ -108,22 +108,26 @@ def running_apiserver(pki: Path, *etcd_flags: str) -> Iterator[Processes]:
     ) as etcd_pid:
         Api(etcd_port).wait_for("/health")
         port = free_port()
-        with running(
-            "kube-apiserver",
-            f"--etcd-servers={etcd}",
-            f"--bind-address={HOST}",
-            f"--secure-port={port}",
-            f"--advertise-address={HOST}",  # these two let it start on a machine without a default route
-            "--endpoint-reconciler-type=none",
-            f"--tls-cert-file={pki}/member.crt",
-            f"--tls-private-key-file={pki}/member.key",
-            f"--client-ca-file={pki}/ca.crt",
-            "--authorization-mode=RBAC",
-            "--allow-privileged",
-            "--disable-admission-plugins=ServiceAccount",
-            "--service-cluster-ip-range=10.0.0.0/24",
-            f"--service-account-issuer=https://{HOST}",
-            f"--service-account-key-file={pki}/member.crt",
-            f"--service-account-signing-key-file={pki}/member.key",
-        ) as apiserver_pid:
+        with running(*apiserver_argv(pki, port, etcd)) as apiserver_pid:
             yield Processes(port, (apiserver_pid, etcd_pid))
+
+
+def apiserver_argv(pki: Path, port: int, etcd: str) -> list[str]:
+    return [
+        "kube-apiserver",
+        f"--etcd-servers={etcd}",
+        f"--bind-address={HOST}",
+        f"--secure-port={port}",
+        f"--advertise-address={HOST}",  # these two let it start on a machine without a default route
+        "--endpoint-reconciler-type=none",
+        f"--tls-cert-file={pki}/member.crt",
+        f"--tls-private-key-file={pki}/member.key",
+        f"--client-ca-file={pki}/ca.crt",
+        "--authorization-mode=RBAC",
+        "--allow-privileged",
+        "--disable-admission-plugins=ServiceAccount",
+        "--service-cluster-ip-range=10.0.0.0/24",
+        f"--service-account-issuer=https://{HOST}",
+        f"--service-account-key-file={pki}/member.crt",
+        f"--service-account-signing-key-file={pki}/member.key",
+    ]

@@ -169,6 +169,9 @@ class Ours(Cluster):
     def address(self, member: int) -> str:
         return f"127.0.0.1:{OUR_PORT + 10 * member}"
 
+    def rest_port(self, member: int) -> int:
+        return OUR_PORT + 10 * member + 3
+
     def _raft(self, member: int) -> str:
         return f"127.0.0.1:{OUR_PORT + 10 * member + 1}"
 
@@ -184,20 +187,14 @@ class Ours(Cluster):
             *("--grpc-listen", self.address(member)),
             *("--bootstrap-listen", f"127.0.0.1:{OUR_PORT + 10 * member + 2}"),
             *("--log-level", "WARNING"),
-            *("--rest-listen", f"127.0.0.1:{OUR_PORT + 10 * member + 3}"),
+            *("--rest-listen", f"127.0.0.1:{self.rest_port(member)}"),
             *("--advertise-grpc", self.address(member)),
         ]
 
     @staticmethod
     def create(name: str) -> pb.CreateRequest:
         """The request that creates an object of 1 KB."""
-        document = {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {"name": name, "namespace": "default"},
-            "data": {"value": VALUE},
-        }
-        return pb.CreateRequest(object=pb.Object(json=msgspec.json.encode(document)))
+        return pb.CreateRequest(object=pb.Object(json=msgspec.json.encode(config_map(name))))
 
     def put(self, name: str) -> bytes:
         return self.create(name).SerializeToString()
@@ -315,6 +312,16 @@ _numbers = itertools.count()
 def member_for(client: int, clients: int, call: int) -> int:
     """Choose the member for a client's call. A single client visits all in turn, because the leader answers sooner."""
     return (client if clients > 1 else call // CALLS_PER_VISIT) % NODES
+
+
+def config_map(name: str) -> dict[str, Any]:
+    """An object of 1 KB."""
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": name, "namespace": "default"},
+        "data": {"value": VALUE},
+    }
 
 
 def fresh(label: str) -> str:

@@ -70,6 +70,8 @@ class Connection(asyncio.Protocol):
 
     def _read_chunks(self, position: int) -> None:
         """Finish a chunked response, if all of it has arrived. Kubernetes sends larger bodies that way."""
+        if not self._buffer.endswith(b"0\r\n\r\n"):  # parsing a long list again for each packet would be quadratic
+            return
         chunks: list[bytearray] = []
         while (line_end := self._buffer.find(b"\r\n", position)) >= 0:
             size = int(self._buffer[position:line_end], 16)

@@ -187,7 +187,7 @@ async def _fill_and_restart(cluster: Ours, results: Results) -> None:
     results["memory again"] = max(cluster.memory_mb(member) for member in cluster.processes)
 
 
-async def _start_cluster(cluster: Cluster) -> None:
+async def start_cluster(cluster: Cluster) -> None:
     for member in range(NODES):
         cluster.start(member)
     for member in range(NODES):
@@ -203,7 +203,7 @@ async def _measure(kind: type[Cluster]) -> Results:
         with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
             cluster = kind(Path(name))
             try:
-                await _start_cluster(cluster)
+                await start_cluster(cluster)
                 if parts == ("loads",):
                     channels = [cluster.channel(member) for member in range(NODES)]
                     await _loads(cluster, channels, results)
