@@ -17,9 +17,8 @@ import msgspec
 from steersman.types import KubeObject, Pod
 
 REQUEST: Final = "steersman.io/container-request"  # annotation of a pod: a Request, as JSON
-STOPPED_WORKLOAD: Final = (
-    "steersman.io/stopped"  # annotation of a Deployment, DaemonSet or Job, or of a removed one's Service
-)
+# An annotation of a Deployment, DaemonSet or Job, or of a removed one's Service.
+STOPPED_WORKLOAD: Final = "steersman.io/stopped"
 STOPPED_CONDITION: Final = "steersman.io/Stopped"
 # Serves 0.9.0: after a rollback, its agent repeats STOPPED_CONDITION, but drops this reason of PodReadyToStartContainers.
 TAKES_REQUESTS: Final = "TakesRequests"
