@@ -116,7 +116,7 @@ def _volume_facts(name: str, having: Sequence[Engine], users: Writers, *, wants_
 def _has_data(engine: Engine, name: str) -> bool:
     """Whether a volume has files, or may have them in a place that is not mounted."""
     files = engine.volume(name) / "_data"
-    is_broken_link = files.is_symlink() and not files.exists()
+    is_broken_link = files.is_symlink() and not strictpath.exists(files)
     return is_broken_link or engine.device_of(name) is not None or not disks.is_empty(files)
 
 

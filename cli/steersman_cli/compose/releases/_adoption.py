@@ -46,7 +46,7 @@ async def adopt(target: Target, conversion: Conversion, annotations: dict[str, s
         await _reserve(client, claim, place, volumes)
         metadata = claim["metadata"] | {"annotations": claim["metadata"]["annotations"] | annotations}
         await target.objects.add_claim(claim | {"metadata": metadata})
-        exclude = shell_command(f"steer annotate pvc {{}} {OPT_OUT}=false", name, namespace=target.namespace)
+        exclude = shell_command("steer annotate pvc {} {}=false", name, OPT_OUT, namespace=target.namespace)
         target.say(
             f"{place.path} on node {place.node} is used in place, as the claim {name}. Backups now include it. "
             f"To leave it out, run `{exclude}`"

@@ -134,7 +134,7 @@ async def test_a_termination_message_comes_from_the_file_else_from_the_log_of_a_
     assert termination.message(node.host, container, key, killed) == '{"step": 3}', "a controller may parse it"
     for attempt in (0, 1):
         (log.parent / f"{attempt}.log").touch()
-    await termination.forget_old_logs(node.host, key)
+    await termination.forget_old_logs(node.host, key, keeps_runs=False)
     assert sorted(p.name for p in log.parent.iterdir()) == ["1.log", "2.log"]
 
 

@@ -74,7 +74,15 @@ async def test_a_container_whose_start_cannot_be_written_down_is_known_all_the_s
     key = ContainerKey("uid", "default", "web", "main")
     started = await runtime.start_container(
         SimpleNamespace(
-            key=key, image=image, sandbox=sandbox, target="", pid_namespace_of=0, stop_signal="", log_path="", labels=()
+            key=key,
+            image=image,
+            sandbox=sandbox,
+            target="",
+            pid_namespace_of=0,
+            stop_signal="",
+            log_path="",
+            labels=(),
+            keeps_layer=False,
         )
     )
     assert (started.id, started.pid, started.started_at.tzinfo) == ("c1", 7, dt.UTC)
