@@ -95,9 +95,8 @@ class RunningInstance:
         spec, local = self._worker.spec, self._local
         if local.stop is not None and local.stop != StopProgress():  # the stop no longer waits for the hook
             return False
-        self._pod.changed(
-            urgent=True
-        )  # the hook may connect to pods whose NetworkPolicies must know this pod's address
+        # The hook may connect to pods whose NetworkPolicies must know this pod's address.
+        self._pod.changed(urgent=True)
         assert spec.lifecycle is not None
         hook = spec.lifecycle.post_start
         assert hook is not None

@@ -57,9 +57,8 @@ from steersman.types.apps import ReplicaSetStatus
 from steersman_common.pods import exits, handover, stopping
 
 NAME = "replicaset-controller"
-STARTING_DELAY_S = (
-    0.5  # while pods start, one status covers all that become ready in this time; the last is not delayed
-)
+# While pods start, one status covers all that become ready in this time. The last pod is not delayed.
+STARTING_DELAY_S = 0.5
 
 
 @dataclass(frozen=True, slots=True)

@@ -637,3 +637,39 @@ async def test_probes_go_on_after_a_restart_of_the_agent_though_the_clock_was_se
     node.runtime.on_exec = lambda _c, _argv: (1, b"", b"")
     await node.time.advance(2)
     assert main(worker.status())["ready"] is False
+
+
+@pytest.mark.parametrize(
+    ("group", "settings"),
+    [
+        ("containers", {"readinessProbe": {"exec": {"command": ["true"]}, "initialDelaySeconds": 60}}),
+        ("containers", {"startupProbe": {"exec": {"command": ["true"]}, "initialDelaySeconds": 60}}),
+        ("containers", {"lifecycle": {"postStart": {"sleep": {"seconds": 60}}}}),
+        ("initContainers", {}),
+        (
+            "initContainers",
+            {"restartPolicy": "Always", "startupProbe": {"exec": {"command": ["true"]}, "initialDelaySeconds": 60}},
+        ),
+    ],
+    ids=["readiness probe", "startup probe", "postStart hook", "init container", "sidecar"],
+)
+async def test_the_address_is_reported_urgently_once_any_container_runs(
+    node: Any, pod: Any, group: str, settings: dict[str, Any]
+) -> None:
+    """Other nodes' NetworkPolicies admit a pod only when its status has the address."""
+    worker = await node.start(pod(**{group: [{"name": "first", "image": "busybox", **settings}]}))
+    await node.running("first")
+    assert conditions(worker.status())["Ready"] == "False"
+    assert worker.status()["podIP"]
+    assert node.reports[-1] == (worker.pod.uid, True)
+
+
+async def test_a_deleted_pod_reports_urgently_only_its_final_status(node: Any, pod: Any) -> None:
+    worker = await node.start(pod())
+    node.reports.clear()
+    marks = {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
+    document = pod()
+    await node.update(worker, {**document, "metadata": document["metadata"] | marks})
+    await node.until(lambda: worker.terminated)
+    assert [urgent for _, urgent in node.reports].count(True) == 1
+    assert node.reports[-1] == (worker.pod.uid, True)

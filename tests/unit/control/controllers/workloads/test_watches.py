@@ -227,3 +227,11 @@ def test_a_replica_set_gathers_only_the_readiness_that_nobody_waits_for(
     cluster = Watched(replicaset.ReplicaSetController, rs, replica_set("old", replicas=old_replicas, meta=meta), *pods)
     assert cluster.woken_by(pods[0]) == ["new"]
     assert [after for *_, after in cluster.queued] == [replicaset.STARTING_DELAY_S if is_delayed else 0]
+
+
+@pytest.mark.parametrize("loss", [{"phase": "Failed"}, {"meta": dict(DELETING)}], ids=["failed", "deleted"])
+def test_a_starting_replica_set_replaces_a_pod_at_once(replica_set, pod, loss):
+    rs = replica_set(replicas=2, status={"replicas": 2})
+    cluster = Watched(replicaset.ReplicaSetController, rs, *(pod(name, owner=rs, ready=False) for name in "ab"))
+    cluster.woken_by(pod("a", owner=rs, ready=False, **loss))
+    assert [after for *_, after in cluster.queued] == [0]
