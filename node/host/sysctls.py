@@ -47,6 +47,6 @@ def _write(path: Path, value: str, root_id: int) -> None:
 
 
 def write_in(netns: str, sysctls: Iterable[tuple[str, str]]) -> None:
-    """Set parameters of a network namespace. Call it in a thread that is not reused. Raises OSError."""
+    """Set parameters of a network namespace. Call it with `in_thread`. Raises OSError."""
     enter(netns)
     write(sysctls, ("net",))

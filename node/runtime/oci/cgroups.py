@@ -14,6 +14,7 @@ import errno
 import os
 import signal
 from collections.abc import Mapping
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -152,6 +153,10 @@ class Cgroups:
             return controller in self._file("", "", "cgroup.controllers").split()
         return any((self._root / controller).glob("*"))  # an empty directory is a mount point that is not used
 
+    @cached_property
+    def _has_pids(self) -> bool:
+        return self.has("pids")
+
     @property
     def swap(self) -> bool:
         """Whether the kernel can bound how much a cgroup swaps."""
@@ -173,7 +178,7 @@ class Cgroups:
 
     def limit_pids(self, path: str, limit: int) -> None:
         """Limit the processes and threads of a new cgroup. A cgroup that is in use keeps its limit. Raises OSError."""
-        if limit <= 0 or not self.has("pids") or int(self._file("pids", path, "pids.current") or 0):
+        if limit <= 0 or not self._has_pids or int(self._file("pids", path, "pids.current") or 0):
             return
         cgroup = self._processes / path.lstrip("/")
         cgroup.mkdir(parents=True, exist_ok=True)
@@ -296,8 +301,8 @@ class Cgroups:
 def _set(cgroup: Path, settings: Mapping[str, object]) -> None:
     """Write settings to a cgroup, skipping those that the kernel lacks. Raises OSError."""
     for name, value in settings.items():
-        if (cgroup / name).exists():
-            (cgroup / name).write_text(str(value))
+        if (file := cgroup / name).exists():
+            file.write_bytes(str(value).encode())
 
 
 def _keyed(text: str, key: str) -> int:

@@ -14,7 +14,6 @@ exist with nothing mounted on it. `create` then recreates that namespace.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import fcntl
 import os
@@ -24,6 +23,7 @@ import threading
 from pathlib import Path
 
 from node.host import sysctls
+from node.host.isolation import in_thread
 from node.host.mounts import (
     CLONE_NEWIPC,
     CLONE_NEWNET,
@@ -58,24 +58,13 @@ class Namespaces:
 
     async def create(self, spec: SandboxSpec) -> Sandbox:
         """Create a pod's missing namespaces. See `Runtime.create_sandbox`."""
-        loop = asyncio.get_running_loop()
-        done: asyncio.Future[Sandbox] = loop.create_future()
-
-        def work() -> None:
-            try:
-                result = self._create(spec)
-            except Exception as error:
-                failure = RuntimeFailure(CREATE_SANDBOX_ERROR, f"namespaces of pod {spec.pod_uid}: {error}")
-                loop.call_soon_threadsafe(_set_outcome, done, None, failure)
-            else:
-                loop.call_soon_threadsafe(_set_outcome, done, result, None)
-
-        # Use a dedicated thread: a pool's thread would run later work in the new namespaces.
-        threading.Thread(target=work, name="namespaces").start()
-        return await done
+        try:
+            return await in_thread(self._create, spec)
+        except Exception as error:
+            raise RuntimeFailure(CREATE_SANDBOX_ERROR, f"namespaces of pod {spec.pod_uid}: {error}") from error
 
     def _create(self, spec: SandboxSpec) -> Sandbox:
-        """Create and bind-mount the missing namespaces. The calling thread enters them, so it must not be reused."""
+        """Create and bind-mount the missing namespaces. The calling thread enters them, so call this with `in_thread`."""
         home = self._directory / spec.pod_uid
         home.mkdir(exist_ok=True)
         private_by_kind = {
@@ -85,17 +74,18 @@ class Namespaces:
             "uts": not spec.host_network,
         }
         private_kinds = [kind for kind, is_own in private_by_kind.items() if is_own]
-        missing = [kind for kind in private_kinds if not _is_mounted(home / kind)]
+        files = {kind: home / kind for kind in private_kinds}
+        missing = [kind for kind in private_kinds if not _is_mounted(files[kind])]
         host_id = 0
         if spec.user_namespace:
             host_id = self._host_id(home)
             if missing:  # recreate all of them, because they must belong to the same user namespace
                 missing = private_kinds
                 for kind in private_kinds:
-                    unmount(home / kind)
+                    unmount(files[kind])
                 userns.create(home, private_kinds, host_id)
                 for kind in private_kinds[1:]:
-                    enter(home / kind)
+                    enter(files[kind])
         elif missing:
             unshare(sum(_FLAGS[kind] for kind in missing))
         if "uts" in missing:
@@ -110,14 +100,14 @@ class Namespaces:
             raise
         for kind in missing:
             if not spec.user_namespace:
-                (home / kind).touch()
-                mount(f"/proc/thread-self/ns/{kind}", home / kind, flags=MS_BIND)
+                files[kind].touch()
+                mount(f"/proc/thread-self/ns/{kind}", files[kind], flags=MS_BIND)
         shm = home / "shm"
         if not spec.host_ipc and not _is_mounted(shm):
             shm.mkdir(exist_ok=True)
             mount("shm", shm, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, f"mode=1777,size={spec.shm_bytes}")
             os.chown(shm, host_id, host_id)
-        paths = {kind: str(home / kind) if is_own else "" for kind, is_own in private_by_kind.items()}
+        paths = {kind: str(files.get(kind, "")) for kind in private_by_kind}
         return Sandbox(
             spec.pod_uid,
             paths["net"],
@@ -148,16 +138,6 @@ class Namespaces:
     def list(self) -> list[str]:
         """Return the uids of the pods that have a directory here."""
         return sorted(path.name for path in self._directory.iterdir())
-
-
-def _set_outcome(done: asyncio.Future[Sandbox], result: Sandbox | None, failure: RuntimeFailure | None) -> None:
-    if done.cancelled():
-        return
-    if failure is not None:
-        done.set_exception(failure)
-    else:
-        assert result is not None
-        done.set_result(result)
 
 
 def _is_mounted(path: Path) -> bool:

@@ -72,6 +72,8 @@ class LabMounts:
 
 def nested_mounts(outer: Mount, sources: dict[Path, Path], others: Iterable[ResolvedMount]) -> list[Mount]:
     """Return the mounts for `sources` inside `outer`, except where the container mounts a volume of its own."""
+    if not sources:
+        return []
     inside = [Path(other.destination) for other in others if Path(outer.destination) in Path(other.destination).parents]
     mounts = []
     for relative, source in sources.items():

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import shutil
 import stat
-from contextlib import suppress
 from pathlib import Path
 
 from node.volumes.interface import make_directory
@@ -28,32 +27,34 @@ def write_payload(directory: Path, files: Payload, version: str, group: int | No
     # A crash may have interrupted the previous call here.
     publish(directory)
     current = (directory / DATA).readlink().name
-    for entry in list(directory.glob(f"{DATA}-*")):
-        if entry.name != current:
-            shutil.rmtree(entry, ignore_errors=True)
+    for name in _names(directory):
+        if name.startswith(f"{DATA}-") and name != current:
+            shutil.rmtree(directory / name, ignore_errors=True)
     return is_outdated
 
 
 def _switch_to(directory: Path, files: Payload, version: str, group: int | None) -> None:
     """Write a new version, and point `..data` at it."""
     data = directory / f"..{version}"
-    shutil.rmtree(data, ignore_errors=True)
+    if strictpath.exists(data):  # left by a crash
+        shutil.rmtree(data, ignore_errors=True)
+    make_directory(data, directory)
     for relative, file in files.items():
         path = data / relative
-        make_directory(path.parent, data.parent)
+        if "/" in relative:
+            make_directory(path.parent, directory)
         path.write_bytes(file.content)
         path.chmod(_mode(file, group))
         if group is not None or file.user is not None:
             os.chown(path, -1 if file.user is None else file.user, -1 if group is None else group)
-    make_directory(data, data.parent)
     if group is not None:
         for path in (data, *filter(strictpath.is_dir, data.rglob("*"))):
             os.chown(path, -1, group)
             path.chmod(0o755 | stat.S_ISGID)
-    with suppress(FileNotFoundError):
-        (directory / DATA_NEW).unlink()
-    (directory / DATA_NEW).symlink_to(data.name)
-    (directory / DATA_NEW).rename(directory / DATA)
+    link = directory / DATA_NEW
+    link.unlink(missing_ok=True)
+    link.symlink_to(data.name)
+    link.rename(directory / DATA)
 
 
 def remove_payload(directory: Path) -> None:
@@ -71,21 +72,28 @@ def publish(directory: Path, below: Path = Path()) -> None:
     An entry that is not a link is a mount point or its parent (`mountpoints`), and stays. Such a directory gets links
     of its own. Such a file gets a copy of the content, which is the only update that is not atomic.
     """
+    place = directory / below
     current = directory / DATA / below
-    names = {entry.name for entry in current.iterdir()} if strictpath.is_dir(current) else set()
-    for entry in list((directory / below).iterdir()):
-        if entry.parent == directory and entry.name.startswith(".."):
+    names = set(_names(current)) if strictpath.is_dir(current) else set()
+    for name in _names(place):
+        if not below.parts and name.startswith(".."):
             continue
+        entry = place / name
         if entry.is_symlink():
-            if entry.name not in names:
+            if name not in names:
                 entry.unlink()
         elif strictpath.is_dir(entry):
-            publish(directory, below / entry.name)
+            publish(directory, below / name)
         else:
-            _copy_in_place(current / entry.name, entry)
-        names.discard(entry.name)
+            _copy_in_place(current / name, entry)
+        names.discard(name)
+    target = Path(*[".."] * len(below.parts), DATA, below)
     for name in names:
-        (directory / below / name).symlink_to(Path(*[".."] * len(below.parts), DATA, below, name))
+        (place / name).symlink_to(f"{target}/{name}")
+
+
+def _names(directory: Path) -> list[str]:
+    return os.listdir(directory)  # noqa: PTH208 - `iterdir` parses a path for each entry
 
 
 def _copy_in_place(source: Path, target: Path) -> None:

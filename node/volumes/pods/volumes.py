@@ -137,7 +137,8 @@ class Volumes:
                 "projected, image, hostPath, nfs or csi"
             )
         directory = self.path(pod, volume)
-        current = str((directory / DATA).readlink()) if (directory / DATA).is_symlink() else ""
+        link = directory / DATA
+        current = str(link.readlink()) if link.is_symlink() else ""
         version = str(int(current.removeprefix("..data-") or 0) + 1) if current.startswith("..data-") else "1"
         return write_payload(directory, files, f"data-{version}", group_of(pod))
 
@@ -196,7 +197,7 @@ class Volumes:
 
     def _source(self, pod: Pod, mount: ResolvedMount, *, writable: bool) -> Source:
         usual = Source(self.path(pod, mount.volume), mount.sub_path, {})
-        if usual.top.is_relative_to(self._pod_mounts):  # a plug-in has mounted it for this pod
+        if str(usual.top).startswith(f"{self._pod_mounts}/"):  # a plug-in has mounted it for this pod
             return usual
         use = self._find(pod, mount.volume).use if claims.is_served(mount.volume) else None
         return self.lab.prepare_mount(pod, mount, use, writable=writable) or usual
