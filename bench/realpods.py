@@ -1,7 +1,7 @@
 """Counts the instructions of an agent and a member for starting and deleting real pods: the row `real-pod`.
 
-Both run under callgrind on a host of `bench.peers`. A start lasts from a Deployment's creation until it is available and
-its pods' last Events are stored. A deletion lasts until the pods are gone, and their last Events are stored.
+Both run under callgrind on a host of `bench.peers`. A start lasts from a Deployment's creation until it is available, and
+a deletion until its pods are gone. Both include the work that follows within `SETTLE_S`, such as the last Events.
 
 containerd and runc run at full speed, so the pods take only about ten times as long as usual. The timers are slowed by
 that factor, which keeps the batches of statuses and Events at their usual size. Periodic work depends on how long a
@@ -15,7 +15,7 @@ import json
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -24,13 +24,14 @@ import uvloop
 from bench import callgrind
 from bench.harness import CLOCK
 from bench.peers import images
-from bench.peers.host import TIMEOUT_S, Host, booted
+from bench.peers.host import TIMEOUT_S, BenchError, Host, booted
 from bench.peers.systems.kubernetes_api import PODS, deployment
 from bench.peers.systems.ours import Steersman
 from bench.servers import Connection, request_of
 
 REPLICAS: Final = 10
 TIMERS: Final = callgrind.Timers(slowdown=10, long_s=1.5)  # an agent collects Events for a second
+SETTLE_S: Final = 20.0
 IDLE_S: Final = 20.0  # two periods of the slowest timers that fire
 MODULES: Final = {"agent": "node.main", "member": "control.main"}
 DEPLOYMENTS: Final = "/apis/apps/v1/namespaces/default/deployments"
@@ -65,7 +66,6 @@ class _CountedCluster(Steersman):
         self._tell_callgrind("instrumentation", "on")
 
     def measure_idle_rate(self) -> None:
-        time.sleep(IDLE_S)  # for the end of earlier work
         self._tell_callgrind("zero")
         time.sleep(IDLE_S)
         self._idle_per_s = {server: total / IDLE_S for server, total in self._totals().items()}
@@ -74,46 +74,34 @@ class _CountedCluster(Steersman):
         self._tell_callgrind("dump")
         return {server: callgrind.take_total(self.host.directory / server) for server in MODULES}
 
-    async def count(self, request: bytes, status: int, awaited: Mapping[str, tuple[str, int]]) -> dict[str, float]:
-        """Send a request, and return each server's instructions for one pod.
-
-        `awaited` has, for the path of each watch, a text and how often it must arrive.
-        """
+    async def count(self, request: bytes, status: int, watch: str, text: str, times: int) -> dict[str, float]:
+        """Send a request, wait until a watch has shown a text so many times, and return the instructions for one pod."""
         revision = self.get(f"{PODS}?limit=1")["metadata"]["resourceVersion"]
-        sender, *watchers = [await Connection.open(self.port, self.tls) for _ in range(1 + len(awaited))]
-        watches = [
-            watcher.follow(request_of("GET", f"{path}&watch=true&resourceVersion={revision}"))
-            for watcher, path in zip(watchers, awaited, strict=True)
-        ]
+        sender, watcher = [await Connection.open(self.port, self.tls) for _ in range(2)]
+        events = watcher.follow(request_of("GET", f"{watch}?watch=true&resourceVersion={revision}"))
         self._tell_callgrind("zero")
         began = CLOCK.monotonic()
         await sender.expect(status, request)
-        for watch, (text, times) in zip(watches, awaited.values(), strict=True):
-            received = b""
-            while received.count(text.encode()) < times:
-                _, data = await asyncio.wait_for(watch.get(), TIMEOUT_S)
-                received += data
+        received = b""
+        while received.count(text.encode()) < times:
+            _, data = await asyncio.wait_for(events.get(), TIMEOUT_S)
+            received += data
+        await asyncio.sleep(SETTLE_S)
         seconds = CLOCK.monotonic() - began
         totals = self._totals()
-        for connection in (sender, *watchers):
-            connection.close()
+        sender.close()
+        watcher.close()
         return {server: (total - self._idle_per_s[server] * seconds) / REPLICAS for server, total in totals.items()}
 
 
 async def _round(cluster: _CountedCluster, name: str) -> dict[str, dict[str, float]]:
     create = request_of("POST", DEPLOYMENTS, json.dumps(deployment(name, REPLICAS, images.SMALL)).encode())
-    started = {
-        f"{DEPLOYMENTS}?fieldSelector=metadata.name={name}": (f'"availableReplicas":{REPLICAS}', 1),
-        f"{EVENTS}?fieldSelector=reason=Started": ('"ADDED"', REPLICAS),
-    }
-    deleted = {
-        f"{PODS}?labelSelector=app={name}": ('"DELETED"', REPLICAS),
-        f"{EVENTS}?fieldSelector=reason=Killing": ('"ADDED"', REPLICAS),
-    }
-    return {
-        "start": await cluster.count(create, 201, started),
-        "deletion": await cluster.count(request_of("DELETE", f"{DEPLOYMENTS}/{name}"), 200, deleted),
-    }
+    start = await cluster.count(create, 201, DEPLOYMENTS, f'"availableReplicas":{REPLICAS}', 1)
+    events = cluster.get(f"{EVENTS}?fieldSelector=reason=Started")["items"]
+    if sum(event["involvedObject"]["name"].startswith(name) for event in events) != REPLICAS:
+        raise BenchError("the count ended before the pods' Events were stored: use an idle machine")
+    deletion = await cluster.count(request_of("DELETE", f"{DEPLOYMENTS}/{name}"), 200, PODS, '"DELETED"', REPLICAS)
+    return {"start": start, "deletion": deletion}
 
 
 def measure(checkout: Path, rounds: int) -> Iterator[tuple[str, list[float]]]:
