@@ -7,6 +7,7 @@ import pytest
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
+from steersman_cli.framework import roundtrips
 from steersman_common.changes import LAST_APPLIED
 from tests.sim.undo.world import CLAIM, POD, definition, manifest, workload
 
@@ -95,16 +96,16 @@ def test_drain_leaves_a_new_pod_of_the_same_name_on_another_node(steer, cluster,
 @pytest.mark.parametrize(("flags", "grace"), [("--grace-period 0", 1), ("--force", 0), ("--grace-period 5", 5)])
 def test_run_removes_its_pod_immediately_only_with_force(steer, monkeypatch, flags, grace):
     graces = []
-    delete = AsyncClient.delete
+    send_alone = roundtrips.send_alone
 
-    async def record(client, *arguments, **options):
-        graces.append(options["grace"])
-        return await delete(client, *arguments, **options)
+    async def record(client, write, timeout):
+        graces.append(write.grace_period_seconds)
+        return await send_alone(client, write, timeout)
 
     async def exit_at_once(*_):
         return 0
 
-    monkeypatch.setattr(AsyncClient, "delete", record)
+    monkeypatch.setattr(roundtrips, "send_alone", record)
     monkeypatch.setattr("steersman_cli.commands.containers.run._attach_until_exit", exit_at_once)
     steer(f"run once --image app:1 --rm --attach --no-wait {flags}")
     assert graces == [grace]
