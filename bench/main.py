@@ -36,7 +36,7 @@ PARTS = (
     "clients.programs",
     "clients.speed",
 )
-ONLY_IF_NAMED = ("backups", "churn", "crun", "envtest", "fragmentation", "fullnode", "pauses")
+ONLY_IF_NAMED = ("backups", "churn", "crun", "envtest", "fragmentation", "fullnode", "kubestore", "pauses")
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
@@ -52,6 +52,7 @@ Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run envtest [--json]      start a test cluster beside etcd and kube-apiserver
        bench/run fragmentation         compare a replicated volume after half an hour of pgbench
        bench/run fullnode [--json]     start and delete a pod beside 100 others, and beside none
+       bench/run kubestore [--json]    load three members, and kube-apiserver on three members of etcd
        bench/run pauses [--json]       measure how long a first backup and a clone pause a pod
 
 Parts: {", ".join(PARTS)}"""
