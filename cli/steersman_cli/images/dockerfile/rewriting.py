@@ -16,7 +16,7 @@ import hashlib
 import json
 import posixpath
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
@@ -45,7 +45,7 @@ class Rewriter:
     generated: Path
     warn: Callable[[str], None]
 
-    def lines(self, used: Iterable[Stage]) -> list[str]:
+    def lines(self, used: Sequence[Stage]) -> list[str]:
         """The new Dockerfile. Raises InstructionError."""
         lines = list(self.evaluator.dockerfile.lines)
         for stage in self.evaluator.dockerfile.stages:
@@ -67,7 +67,17 @@ class Rewriter:
                     raise InstructionError(f"line {instruction.lines.start + 1}: {error}") from None
                 span = instruction.lines
                 lines[span.start : span.stop] = [text + cache_key, *[""] * (len(span) - 1)]
+        if not self.tool.has(Feature.MOUNT_FROM):
+            self._end_mounted_stages(lines, used)
         return lines
+
+    def _end_mounted_stages(self, lines: list[str], used: Sequence[Stage]) -> None:
+        """Add a step without effect. Buildah 1.28 mounts a stage as it was before its last step, if that was cached."""
+        mounted = [self.evaluator.stage_named(source) for stage in used for source in self.evaluator.mounted(stage)]
+        for stage in used:
+            if stage in mounted:
+                last = (stage.start, *stage.instructions)[-1]
+                lines[last.lines.stop - 1] += "\nARG STEERSMAN_MOUNTED=1"
 
     def _needs_platform(self, stage: Stage) -> bool:
         """Whether a FROM must state its platform, and add it to the cache key.
