@@ -19,7 +19,8 @@ VALUE = r"(?:'[^']*'|[\w./:=-]*\w)"
 def advised(output: str, suggestion: str) -> list[str]:
     """Return the arguments of the last command in the output that fits a suggestion."""
     pattern = VALUE.join(map(re.escape, suggestion.partition(": ")[2].split("{}")))
-    commands = re.findall(f"{pattern}(?: -n {VALUE})?", output)
+    more = rf"(?:(?: \w[\w.-]*)+(?= -n {VALUE}`))?"  # the last value may be a list of names
+    commands = re.findall(f"{pattern}{more}(?: -n {VALUE})?", output)
     assert commands, f"{suggestion!r} is not in: {output}"
     return shlex.split(commands[-1])[1:]
 

@@ -21,6 +21,9 @@ from steersman_storage.volumes.orphaned import CLAIMS, VolumeError
 from steersman_storage.volumes.transfer import Progress
 
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
+_EPHEMERAL: Final = (
+    "The claim is an ephemeral volume, which is deleted when the pod stops. Save its files with `steer cp`"
+)
 
 
 async def _pods_using(client: AsyncClient, volume: Volume) -> list[Pod]:
@@ -30,24 +33,36 @@ async def _pods_using(client: AsyncClient, volume: Volume) -> list[Pod]:
     return claim_users(pods, claim)
 
 
-async def check_unused(client: AsyncClient, volume: Volume) -> None:
-    """Raises VolumeError if a pod uses the volume. The servers refuse that too, but give no advice."""
-    if pods := await _pods_using(client, volume):
-        advice = await _how_to_stop(client, pods[0], volume.claim.partition("/")[2])
-        raise VolumeError(f"the pod {pods[0].key} uses the claim {volume.claim}. {advice}")
-
-
-async def _how_to_stop(client: AsyncClient, pod: Pod, claim: str) -> str:
-    """Advise a way to stop a pod that does not delete its claim."""
-    workload = document = pod.to_dict()
-    if is_ephemeral_claim(await client.get(CLAIMS, claim, pod.namespace)):
-        return "The claim is an ephemeral volume, which is deleted when the pod stops. Save its files with `steer cp`"
-    if stopping.is_stopped(pod):
-        delete = shell_command("steer delete pod {}", pod.name, namespace=pod.namespace)
-        return (
-            f"Its container is stopped, but still has the volume mounted. Run `{delete}`, which deletes the container's "
-            "log and its files outside volumes. The service stays stopped"
+async def check_unused(client: AsyncClient, *volumes: Volume) -> None:
+    """Raises VolumeError, with the advice for all pods that use the volumes. The servers refuse too, without advice."""
+    facts, advice = [], []
+    stopped: dict[str, dict[str, None]] = {}  # the names of the pods, by namespace
+    for volume in volumes:
+        if not (pods := await _pods_using(client, volume)):
+            continue
+        users = f"the pod {pods[0].key} uses" if len(pods) == 1 else f"the pods {', '.join(p.key for p in pods)} use"
+        facts.append(f"{users} the claim {volume.claim}")
+        if is_ephemeral_claim(await client.get(CLAIMS, volume.claim.partition("/")[2], pods[0].namespace)):
+            advice.append(_EPHEMERAL)
+            continue
+        for pod in pods:
+            if stopping.is_stopped(pod):
+                stopped.setdefault(pod.namespace, {})[pod.name] = None
+            else:
+                advice.append(await _how_to_stop(client, pod))
+    for namespace, names in stopped.items():
+        delete = shell_command("steer delete pod {}", list(names), namespace=namespace)
+        advice.append(
+            f"Stopped containers still have their volumes mounted. Run `{delete}`, which deletes their logs and their "
+            "files outside volumes. The services stay stopped"
         )
+    if facts:
+        raise VolumeError(". ".join(["; ".join(facts), *dict.fromkeys(advice)]))
+
+
+async def _how_to_stop(client: AsyncClient, pod: Pod) -> str:
+    """Advise a way to stop a running pod that does not delete its claim."""
+    workload = document = pod.to_dict()
     with suppress(ApiError):
         for kinds in (("ReplicaSet", "StatefulSet"), ("Deployment",)):
             if (owner := controller_of(workload)).get("kind") in kinds:

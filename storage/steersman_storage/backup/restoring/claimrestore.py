@@ -89,7 +89,9 @@ class ClaimRestorer:
 
         With a backup's ID in `hold_for`, no pod starts on their claims until the block calls `switching.release`.
         """
-        # Check all volumes before the first is moved.
+        # Check all volumes before the first is moved. One refusal names the pods of all of them.
+        nodes = (await self._client.list("nodes")).items
+        await self._check_unused([await self._volume(source, document, nodes) for source, document in targets])
         places = [await self._locate(source, document) for source, document in targets]
         moved = []
         for (source, _), place in zip(targets, places, strict=True):
@@ -105,14 +107,20 @@ class ClaimRestorer:
                 await self.executor.check_prepared()
             yield
 
+    async def _volume(self, source: Source, document: Document, nodes: Sequence[Document]) -> Volume:
+        document = await standins.with_state(self._client, document)
+        return restoreplan.target_volume(source, document, nodes, self._options)
+
+    async def _check_unused(self, volumes: Sequence[Volume]) -> None:
+        replaced = (volume for volume in volumes if restoreplan.must_be_unused(volume, self._options))
+        await usage.check_unused(self._client, *(each for each in replaced if not self.executor.has_swapped(each.name)))
+
     async def _locate(self, source: Source, document: Document) -> _Place:
         """Choose the node for a PersistentVolume's copy, or refuse a restore that cannot succeed."""
         node_documents = (await self._client.list("nodes")).items
         nodes = {node.name: node for node in map(Node.from_dict, node_documents)}
-        document = await standins.with_state(self._client, document)
-        volume = restoreplan.target_volume(source, document, node_documents, self._options)
-        if restoreplan.must_be_unused(volume, self._options) and not self.executor.has_swapped(volume.name):
-            await usage.check_unused(self._client, volume)
+        volume = await self._volume(source, document, node_documents)
+        await self._check_unused([volume])
         destination = restoreplan.destination(source, volume, nodes, self._options)
         node = await self._choose_node(source, destination) if isinstance(destination, Request) else destination
         restoreplan.check_not_moving(volume, node)
