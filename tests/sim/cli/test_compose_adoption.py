@@ -1,14 +1,17 @@
 """A claim in place always gets the volume of its directory, whatever an earlier command has left."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from steersman.types import Node
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _adoption
+from steersman_cli.compose.releases import _adoption, _keptclaims
 from steersman_cli.compose.releases._applying import Target
 from steersman_cli.compose.releases._objects import Objects
-from steersman_common.volumes import inplace
+from steersman_cli.compose.releases._removal import Remover
+from steersman_common.volumes import inplace, local
 from tests.sim.undo.world import simulated
 
 PATH = "/srv/films"
@@ -58,3 +61,23 @@ async def test_the_released_volume_of_a_deleted_claim_is_replaced(world):
     await world.settle()
     await adopt(world)
     await assert_bound_in_place(world)
+
+
+@pytest.mark.parametrize(
+    ("volume", "expected"),
+    [("in place", "stay as they are"), ("restored", f"{PATH} on node node-1 is out of date"), ("hidden", "is unknown")],
+)
+@simulated
+async def test_down_advises_to_delete_a_claim_only_if_its_directory_has_the_data(world, monkeypatch, volume, expected):
+    await adopt(world)
+    client, said = world.client(), []
+    if volume == "restored":
+        (own,) = await client.list("persistentvolumes")
+        provisioned = {"metadata": {"annotations": {local.PROVISIONED_BY: "other"}}}
+        await client.patch("persistentvolumes", own["metadata"]["name"], provisioned)
+    elif volume == "hidden":
+        monkeypatch.setattr(_keptclaims, "volume_of", AsyncMock(return_value=None))
+    await Remover(client, "p", "default", said.append).down([], None, volumes=True, whole=True, grace=None)
+    (line,) = said
+    assert expected in line
+    assert ("delete pvc" in line) == (volume == "in place")

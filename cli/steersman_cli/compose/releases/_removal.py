@@ -27,7 +27,7 @@ from steersman_cli.compose.conversion._claims import (
 )
 from steersman_cli.compose.conversion._colocation import placement_claims
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _claimdeletion, _images, _ownership, _states
+from steersman_cli.compose.releases import _claimdeletion, _images, _keptclaims, _ownership, _states
 from steersman_cli.compose.releases._inspection import INSPECTS
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._stopping import Stopper, waves
@@ -242,16 +242,17 @@ class Remover(Stopper):
         return "another project shares it" if len(volumes_of(claim)) > 1 else ""
 
     async def _drop_namespace(self) -> None:
-        """Delete the namespace if Compose created it and it has nothing left, not even an image."""
+        """Delete the namespace if Compose created it and it has nothing left, not even an image. Else say what stays."""
         if (namespace := await or_none(self._client.get("namespaces", self._namespace))) is None:
             return
-        labels = namespace["metadata"].get("labels", {})
-        if labels.get(MANAGED_BY) != MANAGER_NAME:
-            return
+        is_own = namespace["metadata"].get("labels", {}).get(MANAGED_BY) == MANAGER_NAME
         listed = await self._client.list(VOLUMES, self._namespace)
         claims = [claim for claim in listed if "deletionTimestamp" not in claim["metadata"]]
-        self._report_kept(claims)
-        if claims or self._cluster is None or (await self._client.list(Pod, self._namespace, limit=1)).items:
+        kept = [claim for claim in claims if is_own or project_of(claim) == self._project]
+        await _keptclaims.report(self._client, self._namespace, kept, self._say)
+        if claims or not is_own:
+            return
+        if self._cluster is None or (await self._client.list(Pod, self._namespace, limit=1)).items:
             return
         try:
             others = await self._other_objects()
@@ -268,25 +269,6 @@ class Remover(Stopper):
             )
         else:
             await self._client.delete("namespaces", self._namespace)
-
-    def _report_kept(self, claims: Iterable[Document]) -> None:
-        volumes, copies, directories = [], [], []
-        for claim in claims:
-            name = claim["metadata"]["name"]
-            if _binds.place_of(claim):
-                directories.append(name)
-            elif _binds.BIND_SOURCE in claim["metadata"].get("annotations", {}):
-                copies.append(name)
-            else:
-                volumes.append(name)
-        if volumes:
-            self._say(f"volumes were kept: {', '.join(volumes)}; `down --volumes` deletes the project's own")
-        if copies:
-            delete = shell_command("steer delete pvc {}", copies, namespace=self._namespace)
-            self._say(f"the data of bind mounts was kept; `{delete}` deletes it")
-        if directories:
-            delete = shell_command("steer delete pvc {}", directories, namespace=self._namespace)
-            self._say(f"the directories of bind mounts stay as they are, and in backups until `{delete}`")
 
     async def _other_objects(self) -> list[str]:
         """Return the names of the objects that are left in the namespace, except those of controllers."""

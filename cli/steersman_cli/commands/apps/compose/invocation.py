@@ -14,7 +14,6 @@ import click
 from steersman import config as configuration
 from steersman._client.thread import shared_thread
 from steersman.client import AsyncClient
-from steersman.document import Document
 from steersman.types.storage import PersistentVolume
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.selection import Selection
@@ -23,7 +22,7 @@ from steersman_cli.compose.conversion._claims import Claims
 from steersman_cli.compose.conversion.convert import Conversion, convert
 from steersman_cli.compose.conversion.origins import Site
 from steersman_cli.compose.loading.project import Project, ProjectError
-from steersman_cli.compose.releases import _cluster, _publication, _site
+from steersman_cli.compose.releases import _cluster, _keptclaims, _publication, _site
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
@@ -31,7 +30,6 @@ from steersman_cli.compose.releases.lock import Lock, held
 from steersman_cli.compose.releases.running import Author, ProjectRunner
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R
-from steersman_common.notfound import ignoring
 from steersman_common.pods import sysctls
 from steersman_common.volumes import inplace
 from steersman_common.volumes.local import SELECTED_NODE, node_of
@@ -179,7 +177,7 @@ class Invocation(Selection):
         services, _ = await asyncio.gather(remover.services(), self.read_site(client))
         claims = await remover.claims(services)
         may_publish = self.publish or await _publication.is_confirmed(remover, services)
-        volumes = await asyncio.gather(*(_volume_of(client, claim) for claim in claims.existing.values()))
+        volumes = await asyncio.gather(*(_keptclaims.volume_of(client, claim) for claim in claims.existing.values()))
         nodes = {}
         for (name, claim), volume in zip(claims.existing.items(), volumes, strict=True):
             if volume is None:
@@ -200,15 +198,6 @@ class Invocation(Selection):
 
     def remover(self, client: AsyncClient) -> Remover:
         return Remover(client, self.project_name, self.namespace, say, cluster=self.cluster)
-
-
-async def _volume_of(client: AsyncClient, claim: Document) -> Document | None:
-    """Return a claim's volume. It has the right node after a move, but few users may read it."""
-    if name := claim["spec"].get("volumeName"):
-        with ignoring("Forbidden", "NotFound"):
-            volume: Document = await client.get("persistentvolumes", name)
-            return volume
-    return None
 
 
 def converted(project: Project, **options: Any) -> Conversion:
