@@ -164,6 +164,7 @@ def test_docker_finds_its_directories_and_volumes_again(
     admin: Administrator, docker: Project, later_data: dict[str, str], expected: Observed
 ) -> None:
     admin.follow(docker.host, runbook("move-from-compose.md", "Go back to Docker"))
+    admin.follow(docker.host, runbook("move-from-compose.md", "Go back to Docker", 2))
     docker.await_services()
     assert docker.data() == later_data | {kind: expected.data[kind] for kind in COPIED}
     assert docker.network() == expected.network
