@@ -61,6 +61,7 @@ class Storage:
         self._added_claims: set[str] = set()
         self._project = project.document
         self._services = project.all_services
+        self._runs_once = project.runs_once
         self._tree = Tree(project)
         self._labelled = labelled
         self._site = site
@@ -233,6 +234,8 @@ class Storage:
         if source := mount.get("source"):
             claim = self.claim_of(source)
             pod.add_claim(object_name(f"volume-{source}"), claim, target, **options)
+        elif self._runs_once(owner):  # each run is a new container, which gets a new volume
+            pod.add(f"volume-{number}", {"emptyDir": {}}, target, **options)
         elif _nodechoice.is_global(service) or replicas(service) > 1:
             pod.add(f"volume-{number}", {"emptyDir": {}}, target, **options)
             subject = "the image's VOLUME" if is_of_image else "the anonymous volume"

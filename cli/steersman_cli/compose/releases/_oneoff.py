@@ -13,7 +13,6 @@ from dataclasses import replace
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
-from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import SERVICE
 from steersman_cli.compose.conversion._services import published_ports
 from steersman_cli.compose.conversion.convert import Conversion
@@ -39,7 +38,7 @@ def with_overrides(project: Project, name: str, keys: Document) -> Project:
 
 
 def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> Document:
-    """Build a one-off pod. It gets empty anonymous volumes, and can run while the service's containers run."""
+    """Build a one-off pod. It can run while the service's containers run. Convert the result of `with_overrides`."""
     workload = conversion.services[service][-1]
     template = copy.deepcopy(workload["spec"]["template"])
     metadata, spec = template["metadata"], template["spec"]
@@ -48,13 +47,6 @@ def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> D
     spec["restartPolicy"] = "Never"
     spec.get("affinity", {}).pop("podAntiAffinity", None)
     spec["containers"][0] |= {"stdin": stdin, "stdinOnce": stdin}
-    anonymous = _binds.anonymous_claims(conversion.shared, service)
-    spec["volumes"] = [
-        {"name": volume["name"], "emptyDir": {}}
-        if volume.get("persistentVolumeClaim", {}).get("claimName") in anonymous
-        else volume
-        for volume in spec.get("volumes", ())
-    ]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": conversion.namespace}, "spec": spec}
 
 

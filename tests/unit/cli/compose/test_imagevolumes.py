@@ -9,7 +9,7 @@ from steersman.types import Pod
 from steersman_cli.compose.conversion import _claims
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _inspection, _replacements, _states
+from steersman_cli.compose.releases import _inspection, _oneoff, _replacements, _states
 from tests.unit.cli.compose.conftest import options_of, template_of
 
 
@@ -59,6 +59,31 @@ def test_volumes_from_shares_the_volume_unless_the_file_mounts_something_there()
     conversion = with_volumes({"db": ["/data"], "heir": ["/data"]}, db={}, **heirs)
     assert claims_by_path(conversion, "heir") == claims_by_path(conversion, "db")
     assert claims_by_path(conversion, "other") == [("/data", None)]
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"x-step": {"service": "web", "key": "pre_start", "timeout_s": None}},
+        {"triggers": {"schedule": [{"cron": "0 3 * * *"}]}},
+        {"triggers": {"manual": True}},
+    ],
+)
+def test_a_step_or_a_job_gets_a_claim_only_for_a_volume_of_a_service(keys):
+    once = keys | {"volumes_from": ["web"], "volumes": [{"type": "volume", "target": "/own"}]}
+    conversion = with_volumes({"web": ["/shared"], "once": ["/shared", "/image"]}, web={}, once=once)
+    assert claims_by_path(conversion, "once") == [*claims_by_path(conversion, "web"), ("/own", None), ("/image", None)]
+    assert conversion.shared == with_volumes({"web": ["/shared"]}, web={}).shared
+    assert "/image" in options_of(conversion, "once")["fill"]
+    assert not conversion.findings
+
+
+def test_run_does_not_mount_the_anonymous_volumes_of_its_service():
+    project = _oneoff.with_overrides(project_of(db={"restart": "always"}), "db", {"volumes": []})
+    conversion = convert(project, local=True, image_volumes={"db": ["/data"]})
+    assert conversion.services["db"][-1]["kind"] == "Job"
+    (volume,) = _oneoff.pod_of(conversion, "db", name="", stdin=False)["spec"]["volumes"]
+    assert volume["emptyDir"] == {}
 
 
 def test_replicas_with_a_volume_only_warn():
