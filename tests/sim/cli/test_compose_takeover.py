@@ -150,3 +150,59 @@ async def test_a_container_with_data_in_a_volume_of_its_image_is_not_replaced(wo
         with pytest.raises(StartError, match="db keeps /var/lib/postgresql/data inside its container"):
             await up(**options)
     assert (await world.client().list("pods", "legacy")).items == before
+
+
+async def started_as_job(world, version):
+    """0.9.0 made a Job of a service with `restart: "no"`."""
+    releases = Releases(world)
+    await releases.up_as_before(db=plain(0), web=plain(version, restart="no", deploy={"mode": "replicated-job"}))
+    return releases
+
+
+async def kind_of_web(releases):
+    return (await releases.remover.services())["web"].kind
+
+
+@pytest.mark.parametrize("version", [0, "migrates"])
+@simulated
+async def test_the_job_of_a_service_that_is_never_restarted_becomes_a_deployment(world, version):
+    releases = await started_as_job(world, version)
+    await releases.up(db=plain(1), web=plain(1, restart="no"))
+    assert await releases.running() == {"db": "1", "web": "1"}
+    assert not (await releases.client.list("jobs", "p")).items
+
+
+@pytest.mark.parametrize("is_automatic", [False, True])
+@simulated
+async def test_a_rollback_brings_the_job_of_such_a_service_back(world, is_automatic):
+    releases = await started_as_job(world, 0)
+    error = await releases.refused(db=plain(0), web=(service if is_automatic else plain)("crash", restart="no"))
+    assert "still runs" not in error
+    if not is_automatic:
+        await releases.roll_back()
+    assert (await releases.versions(), await kind_of_web(releases)) == (["0", "0"], "jobs")
+    await releases.up(db=plain(0), web=plain(2, restart="no"))
+    assert await releases.running() == {"db": "0", "web": "2"}
+
+
+@simulated
+async def test_a_rollback_does_not_start_such_a_service_if_it_was_stopped(world):
+    releases = await started_as_job(world, 0)
+    await releases.up(db=plain(1), web=plain(1, restart="no"))
+    await releases.remover.stop(["web"], None)
+    assert "Service web is stopped, with release 0" in await releases.roll_back()
+    assert await releases.versions() == ["0"]
+    await releases.up(UpOptions(no_recreate=True), db=plain(1), web=plain(1, restart="no"))
+    assert await releases.versions() == ["0", "0"]
+
+
+@pytest.mark.parametrize(("version", "kind"), [(0, "jobs"), ("migrates", "deployments")])
+@simulated
+async def test_start_replaces_the_job_of_such_a_service_only_if_it_has_finished(world, version, kind):
+    releases = await started_as_job(world, version)
+    project = {"db": plain(1), "web": plain(1, restart="no")}
+    await releases.up(UpOptions(no_recreate=True), **project)
+    assert await kind_of_web(releases) == kind
+    await releases.up(**project)
+    assert await releases.running() == {"db": "1", "web": "1"}
+    await releases.client.get("services", address_name("web"), "p")

@@ -40,7 +40,6 @@ from steersman_common.wellknown import HOSTNAME
 _UNLIMITED: Final = 2**31 - 1  # the backoffLimit of a Job that retries forever
 STOP_GRACE_S: Final = 10  # Docker's default
 PROGRESS_DEADLINE_S: Final = 600  # Kubernetes' default
-JOB_RESTART_POLICIES: Final = ("no", "on-failure")
 
 
 def published_ports(

@@ -223,13 +223,22 @@ def to_start(
     contents: Contents, existing: Mapping[str, Service], untouched: Collection[str], stopped: Collection[str]
 ) -> list[str]:
     """Return the long-running services that differ from a release, and those that restart with them."""
-    plans = {name: plan for name, plan in contents.services.items() if not plan.is_job and name not in untouched}
+    plans = {
+        name: plan
+        for name, plan in contents.services.items()
+        if name not in untouched and _is_long_running(plan, existing.get(name))
+    }
     names = [name for name, plan in plans.items() if _differs(plan, existing.get(name), is_stopped=name in stopped)]
     for name in names:  # the list grows
         for other, plan in plans.items():
             if other not in names and plan.dependencies.get(name, {}).get("restart"):
                 names.append(other)
     return names
+
+
+def _is_long_running(plan: Plan, service: Service | None) -> bool:
+    """Release 0 has a Job for a service with `restart: "no"`. It comes back if a Deployment has replaced it."""
+    return not plan.is_job or (not plan.is_migration and service is not None and service.kind != "jobs")
 
 
 def _differs(plan: Plan, service: Service | None, *, is_stopped: bool) -> bool:

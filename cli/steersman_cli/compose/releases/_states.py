@@ -252,7 +252,9 @@ class Service:
         """Whether the workload has all the containers that it should have, and no outdated ones."""
         spec, status = self.workload["spec"], self.workload.get("status") or {}
         if self.kind == "jobs":
-            return len(self.current) >= spec["parallelism"] or self.has_condition("Complete")
+            return len(self.current) >= (0 if spec.get("suspend") else spec["parallelism"]) or self.has_condition(
+                "Complete"
+            )
         if status.get("observedGeneration", 0) < self.workload["metadata"].get("generation", 0):
             return False
         desired = spec["replicas"] if self.kind == "deployments" else status.get("desiredNumberScheduled", 0)

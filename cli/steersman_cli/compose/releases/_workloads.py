@@ -199,6 +199,8 @@ def _stopped(workload: Document) -> Document:
     workload = copy.deepcopy(workload)
     if workload["kind"] == "Deployment":
         workload["spec"]["replicas"] = 0
+    elif workload["kind"] == "Job":
+        workload["spec"]["suspend"] = True
     else:
         workload["spec"]["template"]["spec"]["nodeSelector"] = {STOPPED: "true"}
     return workload
