@@ -7,7 +7,7 @@ compressed beside it. It only names Secrets, so the role `view` may read it. A r
 |---|---|---|
 | pending | A command is applying it. | any other |
 | succeeded | It was applied as a whole. The newest of these is the current release. | |
-| failed | It was refused, or a service failed. Some services may run it. | rolled back |
+| failed | It was refused, or a service failed. Unless it is `withdrawn`, some services may run it. | rolled back |
 | rolled back | It failed, and a rollback has taken it back. | |
 | interrupted | Its command was killed or lost the lock. Some services may run it. | rolled back |
 
@@ -67,6 +67,7 @@ class Release(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         images: by service.
         restores: for a rollback, the number of the release that it goes back to.
         error: why it failed. `failed_service` is set if one service was to blame.
+        withdrawn: it failed before it had replaced or added a long-running service.
     """
 
     project: str
@@ -81,6 +82,7 @@ class Release(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     restores: int | None = None
     error: str | None = None
     failed_service: str | None = None
+    withdrawn: bool = False
 
 
 def record_name(project: str, number: int) -> str:

@@ -6,8 +6,10 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from steersman_cli.commands.apps.compose.inspection import _release_warning
 from steersman_cli.compose.releases import _inspection
 from steersman_cli.compose.releases.running import UpOptions
+from steersman_common.pods import composereleases
 from tests.sim.cli.derived import VOLUME, DerivedReleases, step
 from tests.sim.cli.releases import plain, service
 from tests.sim.undo.world import simulated
@@ -216,3 +218,13 @@ async def test_a_container_that_excludes_its_successor_stops_first_once(world, k
     assert await releases.live() == ["2"]
     assert (await releases.client.get("deployments", "web", "p"))["spec"]["strategy"]["type"] == "RollingUpdate"
     assert releases.starts == ["web", "web"]
+
+
+@pytest.mark.parametrize("others", [{}, {"new": plain(1)}])
+@simulated
+async def test_ps_says_whether_a_service_may_run_the_release_of_a_failed_step(world, others):
+    releases = DerivedReleases(world)
+    await releases.up(web=web(1))
+    assert "Release 1 still runs" in await releases.refused(web=web(2, step("crash")), **others)
+    last = composereleases.summaries(await releases.client.list("configmaps", "p"))[-1]
+    assert ("some services may run it" if others else "no service runs it") in _release_warning(last)

@@ -92,4 +92,5 @@ async def _withdraw(
     outcome = f"Release {destination.record.number} still runs"
     if new := [name for name in added if not plans[name].is_job]:
         return f"{outcome}. `{command(releaser.target)}` removes the new {', '.join(new)}"
+    await releaser.history.update(failed, withdrawn=True)
     return outcome

@@ -126,7 +126,8 @@ def _release_warning(last: Release) -> str | None:
     outcomes = {State.PENDING: "has not finished", State.FAILED: "has failed", State.INTERRUPTED: "was interrupted"}
     if last.state not in outcomes:
         return None
-    return f"release {last.number} {outcomes[last.state]}, and some services may run it: see `steer compose releases`"
+    users = "no service runs it" if last.withdrawn else "some services may run it"
+    return f"release {last.number} {outcomes[last.state]}, and {users}: see `steer compose releases`"
 
 
 def _rows(

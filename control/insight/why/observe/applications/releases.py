@@ -71,7 +71,8 @@ def _of_last(view: View, namespace: str, history: list[Release]) -> Explanation 
         remedy = f"some services may run it, so repeat `compose up`{or_back}"
         return note(f"whose {_described(view, last)} was interrupted", cause, remedy)
     if state is State.FAILED:
-        remedy = f"some services may run it, so correct the cause and repeat `compose up`{or_back}"
+        remedy = "correct the cause and repeat `compose up`"
+        remedy = remedy if last.withdrawn else f"some services may run it, so {remedy}{or_back}"
         return note(f"whose {_described(view, last)} failed", _failure(last), remedy)
     if state is not State.SUCCEEDED or last.restores is None:
         return None
