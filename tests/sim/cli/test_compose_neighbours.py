@@ -33,7 +33,7 @@ async def test_a_rollback_does_not_take_a_name_that_another_project_has_by_now(w
     with pytest.raises(StartError) as failure:
         await releases.roll_back()
     assert (await releases.client.get("services", "cache", "p"))["spec"]["selector"][PROJECT] == "q"
-    assert "belongs to the project q, so nothing was changed" in str(failure.value)
+    assert "belongs to the project q, so no service was changed" in str(failure.value)
     assert await releases.running() == {"web": "2", "cache": "theirs"}
 
 

@@ -62,7 +62,7 @@ class Intake:
         self._verdict = await self._judge(needs)
         directories = await asyncio.to_thread(self._read_directories, needs)
         if problems := self._verdict.problems:
-            raise IntakeError("\n- ".join(["nothing was changed, to protect the project's data:", *problems]))
+            raise IntakeError("\n- ".join(["no service was changed, to protect the project's data:", *problems]))
         if directories or self._verdict.holders:
             self._fills = await self._plan(needs, directories)
         await asyncio.to_thread(self._note_changed_directories)
@@ -183,13 +183,13 @@ class Intake:
                 raise
             raise IntakeError(
                 f"only an administrator may fill the claims {', '.join(holders)} with the files that exist for them, so "
-                f"nothing was changed ({error.message}). Ask an administrator to run the first `up`, or add `:ro` to a "
+                f"no service was changed ({error.message}). Ask an administrator to run the first `up`, or add `:ro` to a "
                 "directory that the services only read"
             ) from None
         except SimulatedNodeError:
             return []  # the containers of a test cluster read no files
         except VolumeError as error:
-            raise IntakeError(f"the project's files cannot be copied, so nothing was changed: {error}") from None
+            raise IntakeError(f"the project's files cannot be copied, so no service was changed: {error}") from None
         return fills
 
     def _manifest_of(self, need: Need) -> Document:

@@ -29,7 +29,7 @@ async def check(target: Target, conversion: Conversion) -> None:
     if (unbound := _unbound(target, conversion)) and not await _may_create_volumes(target.client):
         paths = ", ".join(f"{place.path} on node {place.node}" for _, place in unbound)
         raise StartError(
-            f"nothing was changed, because you may not create the PersistentVolumes for {paths}: "
+            f"no service was changed, because you may not create the PersistentVolumes for {paths}: "
             f"{_binds.ONLY_ADMINISTRATORS}"
         )
 

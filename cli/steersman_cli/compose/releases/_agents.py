@@ -34,6 +34,6 @@ async def check(client: Reads, conversion: Conversion, names: Iterable[str]) -> 
             older.append(name)
     if older:
         raise StartError(
-            f"every node needs Steersman 0.10 for {', '.join(needs)}, so nothing was changed. "
+            f"every node needs Steersman 0.10 for {', '.join(needs)}, so no service was changed. "
             f"Upgrade {', '.join(sorted(older))}, and repeat `up`"
         )

@@ -46,7 +46,7 @@ def owners(target: Target, documents: Sequence[Document], existing: Mapping[str,
         clash = f"{savedobjects.display_name(other)} belongs to the project {project_of(other)}"
         remedy = "Rename it in one of the projects, or choose another namespace with -n"
         if own["spec"].get("selector", {}).get(SERVICE) not in existing:
-            raise StartError(f"{clash}, so nothing was changed. {remedy}")
+            raise StartError(f"{clash}, so no service was changed. {remedy}")
         target.say(f"Warning: {clash} too, and is overwritten. {remedy}")
 
 

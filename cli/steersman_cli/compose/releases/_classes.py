@@ -58,10 +58,8 @@ async def _refusal(target: Target, claim: Document, live: Document) -> str:
     name, current = claim["metadata"]["name"], class_name(live)
     wanted = class_name(claim) or await _default_class(target)
     if wanted == current:
-        return (
-            f"the claim {name} was created with `driver: {current}`, so nothing was changed. Keep that line in the file"
-        )
-    problem = f"the claim {name} has the storage class {current or 'none'}, and not {wanted}, so nothing was changed"
+        return f"the claim {name} was created with `driver: {current}`, so no service was changed. Keep that line in the file"
+    problem = f"the claim {name} has the storage class {current or 'none'}, and not {wanted}, so no service was changed"
     if not live["spec"].get("volumeName"):
         delete = shell_command("steer delete pvc {}", name, namespace=target.namespace)
         return f"{problem}. It has no data yet: run `{delete}`, and repeat this command"

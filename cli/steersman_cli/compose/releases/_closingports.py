@@ -55,7 +55,7 @@ async def check(
     if problems:
         raise StartError(
             "a container now sees its clients' addresses, so a published port answers only on the nodes that run its "
-            "service. Nothing was changed. Say where these services run, send their clients there, and repeat `up`:\n"
+            "service. No service was changed. Say where these services run, send their clients there, and repeat `up`:\n"
             + "\n".join(problems)
         )
 

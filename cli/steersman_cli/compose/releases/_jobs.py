@@ -45,7 +45,7 @@ async def wait(
         names = running(existing, migrations)
         stop = existing[names[0]].command("stop {}", names)
         raise StartError(
-            f"nothing was changed, because service {', '.join(names)} is still running after {timeout_s:g} s. "
+            f"no service was changed, because service {', '.join(names)} is still running after {timeout_s:g} s. "
             f"Try again later, or end it with `{stop}`"
         ) from None
     return existing

@@ -32,7 +32,7 @@ async def check(client: AsyncClient, conversion: Conversion, names: Iterable[str
             # Other refusals may not apply to the controller that creates the pods.
             if problem := error.message.partition("is forbidden: violates PodSecurity ")[2]:
                 raise StartError(
-                    f"service {name} violates PodSecurity {problem}, so nothing was changed. Change the file, or let an "
+                    f"service {name} violates PodSecurity {problem}, so no service was changed. Change the file, or let an "
                     f"administrator trust the namespace with root on the nodes: "
                     f"`{label_command(conversion.namespace, PRIVILEGED)}`"
                 ) from None

@@ -32,12 +32,14 @@ async def check(target: Target, workloads: Iterable[Document], existing: Mapping
                 await target.client.create(cronjobs.nested(workload), namespace=target.namespace, dry_run=True)
         except ApiError as error:
             if error.reason != "AlreadyExists":
-                raise StartError(f"job {name} cannot be scheduled, so nothing was changed: {error.message}") from None
+                raise StartError(
+                    f"job {name} cannot be scheduled, so no service was changed: {error.message}"
+                ) from None
             if name not in existing or existing[name].kind != "cronjobs":
                 other = workload["metadata"]["name"]
                 delete = shell_command("steer delete cronjob {}", other, namespace=target.namespace)
                 raise StartError(
-                    f"the CronJob {other} does not belong to this project, so nothing was changed. "
+                    f"the CronJob {other} does not belong to this project, so no service was changed. "
                     f"Rename the job {name}, or run `{delete}`"
                 ) from None
 

@@ -91,10 +91,10 @@ async def at_risk(client: AsyncClient, services: Mapping[str, Service]) -> dict[
 
 
 def refusal(services: Mapping[str, Service], risks: Mapping[str, Sequence[str]], action: str) -> str:
-    """Explain why nothing was changed. `action` is a word such as "Stopping"."""
+    """Explain why no service was changed. `action` is a word such as "Stopping"."""
     facts = "; ".join(_fact(name, paths) for name, paths in risks.items())
     remedy = _remedy([services[name] for name in risks])
-    return f"{facts}. {action} the container would lose this data, so nothing was changed. {remedy}"
+    return f"{facts}. {action} the container would lose this data, so no service was changed. {remedy}"
 
 
 def warning(service: Service, paths: Sequence[str]) -> str:

@@ -44,7 +44,7 @@ def enforce(project: Project, findings: Collection[Finding], *, allowed: bool) -
         remedies = (*_remedies(unsafe), *dockersocket.remedy(project, unsafe))
         lines += "".join(f"\n{printable(remedy)}" for remedy in remedies)
         raise click.ClickException(
-            f"nothing was changed, because ignoring these keys can expose or lose something, or keep a service from "
+            f"no service was changed, because ignoring these keys can expose or lose something, or keep a service from "
             f"working:{lines}\n"
             "Change the file, or add --allow-unsupported to continue anyway"
         )
