@@ -27,6 +27,9 @@ ANNOUNCED_BY: Final = "steersman.io/announced-by"
 # separated by commas. Written by the control plane.
 PUBLISHED_ON: Final = "steersman.io/published-on"
 
+# On a claim: the deleted claim whose data it has. Written by a restore from the trash.
+RESTORED_CLAIM: Final = "steersman.io/restored-claim"
+
 # On an Ingress or Gateway, "false": no certificates are ordered for it, and its Secrets are left alone.
 ACME_ENABLED: Final = "steersman.io/acme"
 

@@ -47,7 +47,6 @@ DEFAULT_PERIOD: Final = "72h"
 # Annotation of a PersistentVolume: the UID of its claim's namespace.
 NAMESPACE_UID: Final = "steersman.io/namespace-uid"
 RESTORED_FROM: Final = "steersman.io/restored-from"  # annotation of a PersistentVolume: the UIDs of its predecessors
-RESTORED_CLAIM: Final = "steersman.io/restored-claim"  # annotation of a claim: the deleted claim whose data it has
 # Annotation of a PersistentVolume: its class's period, because the volume may outlive the class.
 CLASS_PERIOD: Final = "steersman.io/class-trash-period"
 AGE: Final = "steersman.io/trash-age"  # annotation of a TrashedVolume: for how many seconds leaders have seen it

@@ -12,6 +12,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Namespace, Pod
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.annotations import RESTORED_CLAIM
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.text.durations import days_as_hours, parse_duration
 from steersman_common.text.shell import shell_command
@@ -21,7 +22,6 @@ from steersman_common.volumes.trash import (
     ERASING,
     GONE_HINT,
     PERIOD,
-    RESTORED_CLAIM,
     RESTORING,
     SETTINGS_NAMESPACE,
     TrashedVolume,

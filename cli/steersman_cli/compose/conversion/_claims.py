@@ -18,8 +18,8 @@ from typing import Final
 
 from steersman.document import Document
 from steersman_cli.compose.conversion import _binds
+from steersman_common.annotations import RESTORED_CLAIM
 from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE
-from steersman_common.volumes.trash import RESTORED_CLAIM
 from steersman_common.wellknown import MANAGED_BY_LABEL
 
 PROJECT: Final = COMPOSE_PROJECT  # label of every object of a project

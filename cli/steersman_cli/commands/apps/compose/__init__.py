@@ -14,7 +14,7 @@ from steersman_cli.framework.groups import LazyGroup
 COMMANDS: Final = {
     "build": "images",
     "config": "printing",
-    "convert": "printing",
+    "convert": "manifests",
     "cp": "execution",
     "down": "stopping",
     "exec": "execution",
@@ -29,7 +29,7 @@ COMMANDS: Final = {
     "restart": "starting",
     "rm": "killing",
     "rollback": "rollback",
-    "run": "execution",
+    "run": "oneoff",
     "start": "starting",
     "stats": "stats",
     "stop": "stopping",
@@ -38,7 +38,7 @@ COMMANDS: Final = {
     "watch": "watch",
 }
 # Their commands get a `Selection`, and the others an `Invocation`.
-READING_MODULES: Final = ("history", "inspection", "stats", "usedimages", "version")
+READING_MODULES: Final = ("execution", "history", "inspection", "logs", "printing", "stats", "usedimages", "version")
 # A command of Docker Compose that we lack -> what to use. The project's namespace has the project's name.
 SUBSTITUTES: Final = {
     "attach": "`steer attach -n PROJECT deployment/SERVICE`",

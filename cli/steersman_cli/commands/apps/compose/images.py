@@ -8,7 +8,8 @@ from functools import cache
 import click
 
 from steersman_cli.commands.apps.compose import findings
-from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
+from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option
+from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.compose.conversion import _keys, _platforms
 from steersman_cli.compose.releases import _images, _namespace, _pinning, builds
 from steersman_cli.framework.output import format_option, print_outcome

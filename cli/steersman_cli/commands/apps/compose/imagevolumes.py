@@ -16,7 +16,8 @@ from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.images import adopt_running_images
-from steersman_cli.commands.apps.compose.invocation import Invocation, say
+from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.compose.conversion import _imagevolumes
 from steersman_cli.compose.conversion._services import image_of
 from steersman_cli.compose.conversion.convert import IMAGE_DIGEST_ANNOTATION, Conversion

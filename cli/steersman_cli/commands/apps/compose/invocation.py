@@ -16,7 +16,7 @@ from steersman._client.thread import shared_thread
 from steersman.client import AsyncClient
 from steersman.types.storage import PersistentVolume
 from steersman_cli.commands.apps.compose import findings
-from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.commands.apps.compose.selection import Selection, say
 from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import Claims
 from steersman_cli.compose.conversion.convert import Conversion, convert
@@ -28,16 +28,10 @@ from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.lock import Lock, held
 from steersman_cli.compose.releases.running import Author, ProjectRunner
-from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R
 from steersman_common.pods import sysctls
 from steersman_common.volumes import inplace
 from steersman_common.volumes.local import SELECTED_NODE, node_of
-
-
-def say(text: str) -> None:
-    """Print progress."""
-    print_line(text, err=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +75,7 @@ class Invocation(Selection):
         return self._site
 
     def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
-        """Run `work` with a client for the project's namespace. Inside `locked`, it fails once the lock is lost."""
+        """Inside `locked`, `work` fails once the lock is lost."""
 
         async def guarded(client: AsyncClient) -> R:
             if self.lock is None:
@@ -89,9 +83,8 @@ class Invocation(Selection):
             async with self.lock.guard(client) as guarded_client:
                 return await work(guarded_client)
 
-        self.session.namespace = self.namespace
         try:
-            return self.session.run(guarded)
+            return super().run(guarded)
         except (StartError, _publication.NotServedError) as error:
             raise click.ClickException(str(error)) from None
 
@@ -221,7 +214,4 @@ allow_unsupported_option = click.option(
     expose_value=False,
     callback=_allow_unsupported,
     help="Continue although the file has keys that are unsafe to ignore.",
-)
-index_option = click.option(
-    "--index", type=click.IntRange(1), help="Which container of a service with several replicas, counted from 1."
 )

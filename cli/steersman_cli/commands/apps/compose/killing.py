@@ -11,7 +11,8 @@ from typing import Final
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.commands.apps.compose.invocation import Invocation, say
+from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.commands.apps.compose.stopping import refuse_data_loss, stop_services
 from steersman_cli.compose.releases import _requests, _states
 from steersman_cli.compose.releases._states import Service

@@ -15,7 +15,7 @@ from steersman.client import AsyncClient
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.v1 import streams_pb2 as pb
-from steersman_cli.commands.apps.compose.invocation import Invocation, say
+from steersman_cli.commands.apps.compose.selection import Selection, say
 from steersman_cli.commands.containers.logoutput import LogOutput
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._states import Container, Service
@@ -47,11 +47,11 @@ class LogFollower:
     """
 
     def __init__(
-        self, invocation: Invocation, client: AsyncClient, services: Sequence[str] | None, style: LogStyle
+        self, selection: Selection, client: AsyncClient, services: Sequence[str] | None, style: LogStyle
     ) -> None:
         self.incomplete: list[str] = []
         self._output = LogOutput()
-        self._invocation = invocation
+        self._selection = selection
         self._client = client
         self._services = services
         self._style = style
@@ -108,7 +108,7 @@ class LogFollower:
     async def _started(self) -> list[tuple[str, Container]]:
         """The containers that have a log, each with a name such as `web-1`."""
         containers = [
-            container for container in await self._invocation.containers(self._client) if not container.is_one_off
+            container for container in await self._selection.containers(self._client) if not container.is_one_off
         ]
         services = self._services
         if services is None:
@@ -170,7 +170,7 @@ class LogFollower:
 )
 @click.pass_obj
 def logs(
-    invocation: Invocation,
+    selection: Selection,
     services: tuple[str, ...],
     follow: bool,
     tail: str,
@@ -192,27 +192,27 @@ def logs(
     style = LogStyle(-1 if tail == "all" else int(tail), since_seconds, since_time, timestamps, not no_log_prefix)
 
     async def work(client: AsyncClient) -> None:
-        existing = await invocation.services(client)
-        invocation.check_services(services, existing)
+        existing = await selection.services(client)
+        selection.check_services(services, existing)
         if not existing and not services:
-            say(f"Project {invocation.project_name} has no services in namespace {invocation.namespace}.")
-        for name in services or sorted(await _states.asleep(client, invocation.namespace, existing.values())):
+            say(f"Project {selection.project_name} has no services in namespace {selection.namespace}.")
+        for name in services or sorted(await _states.asleep(client, selection.namespace, existing.values())):
             if name not in existing or not existing[name].containers:
-                say(await _without_log(invocation, client, name, existing.get(name)))
-        follower = LogFollower(invocation, client, services or None, style)
+                say(await _without_log(selection, client, name, existing.get(name)))
+        follower = LogFollower(selection, client, services or None, style)
         await (follower.follow(until_failure=True) if follow else follower.print_once())
         follower.check_complete()
 
-    invocation.run(work)
+    selection.run(work)
 
 
-async def _without_log(invocation: Invocation, client: AsyncClient, name: str, service: Service | None) -> str:
+async def _without_log(selection: Selection, client: AsyncClient, name: str, service: Service | None) -> str:
     """Say why a service has no log, and where its earlier logs are."""
-    reason = await invocation.absence(client, name, service)
+    reason = await selection.absence(client, name, service)
     if service is None:
         return reason
     workload = f"{service.workload['kind'].lower()}/{service.name}"
-    earlier = shell_command("steer logs {} --deleted --all-pods", workload, namespace=invocation.namespace)
+    earlier = shell_command("steer logs {} --deleted --all-pods", workload, namespace=selection.namespace)
     return f"{reason}. `{earlier}` prints the logs of its earlier containers"
 
 

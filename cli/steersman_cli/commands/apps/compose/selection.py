@@ -1,6 +1,6 @@
 """The project and the namespace that the options of `steer compose` select.
 
-This is all that the commands which only read need. It imports neither the loader nor the conversion, which would take
+This is all that the commands which change no object need. It imports neither the loader nor the conversion, which would take
 longer than such a command does.
 """
 
@@ -22,12 +22,19 @@ from steersman_cli.compose.loading import naming
 from steersman_cli.compose.loading.naming import CONTEXT_KEY
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._advice import compose_command
+from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R, Session
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 
 if TYPE_CHECKING:
+    from steersman.client import AsyncClient
     from steersman_cli.compose.loading.project import Project
+
+
+def say(text: str) -> None:
+    """Print progress."""
+    print_line(text, err=True)
 
 
 @dataclass
@@ -130,6 +137,11 @@ class Selection:
         """Run `work` with a client that only reads, for the project's namespace."""
         self.session.namespace = self.namespace
         return self.session.read(work)
+
+    def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
+        """Run `work` with a client for the project's namespace."""
+        self.session.namespace = self.namespace
+        return self.session.run(work)
 
     async def containers(self, client: Reads) -> list[_states.Container]:
         """The project's containers, by service and then by age."""

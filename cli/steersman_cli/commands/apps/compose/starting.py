@@ -14,9 +14,10 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_cli.commands.apps.compose import imagevolumes, watch
 from steersman_cli.commands.apps.compose.images import build_services, pull_services
-from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
+from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option
 from steersman_cli.commands.apps.compose.logs import LogFollower, LogStyle
 from steersman_cli.commands.apps.compose.ports import print_published_ports
+from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.commands.apps.compose.stopping import stop_services, timeout_option
 from steersman_cli.compose.conversion._claims import SERVICE
 from steersman_cli.compose.conversion._sharing import missing_owner

@@ -15,7 +15,8 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
-from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
+from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option
+from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.compose.conversion.containers import command_in
 from steersman_cli.compose.releases import _requests, _transfer
 from steersman_cli.compose.releases._states import POLL_S

@@ -19,12 +19,13 @@ from steersman.errors import ApiError
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release
+from steersman_common.annotations import RESTORED_CLAIM
 from steersman_common.backups.savedobjects import core_kind
 from steersman_common.notfound import or_none
 from steersman_common.volumes.data import belongs_to, data_id
 from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.local import DATA_MISSING, DATA_UNCONFIRMED
-from steersman_common.volumes.trash import RESTORED_CLAIM, TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 from steersman_common.wellknown import HELM_RELEASE_NAME, HELM_RELEASE_NAMESPACE, MANAGED_BY_LABEL
 from steersman_storage.volumes import datacheck, trash
 from steersman_storage.volumes.listing import list_trash
