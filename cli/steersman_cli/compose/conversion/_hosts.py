@@ -12,6 +12,9 @@ it has a mistake.
 
 from __future__ import annotations
 
+# Most projects publish no host.
+__lazy_modules__ = ["steersman_cli.compose.conversion", "steersman_common.components.ingressclass"]
+
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final

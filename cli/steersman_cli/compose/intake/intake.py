@@ -2,6 +2,15 @@
 
 from __future__ import annotations
 
+# Most runs of `up` copy no data.
+__lazy_modules__ = [
+    "steersman_cli.compose.intake",
+    "steersman_cli.compose.intake._filling",
+    "steersman_common.volumes",
+    "steersman_storage.volumes.orphaned",
+    "steersman_storage.volumes.transfer",
+]
+
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path

@@ -6,6 +6,9 @@ The registry and backups keep only tagged images for good. So each image of a re
 
 from __future__ import annotations
 
+# Only a new release tags images.
+__lazy_modules__ = ["steersman_storage.images"]
+
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

@@ -2,6 +2,15 @@
 
 from __future__ import annotations
 
+# Most runs of `up` neither build nor pull.
+__lazy_modules__ = [
+    "steersman_cli.compose.releases",
+    "steersman_cli.images",
+    "steersman_cli.images.buildah",
+    "steersman_common.images.platforms",
+    "steersman_cli.compose.conversion",
+]
+
 from collections.abc import Sequence
 from functools import cache
 

@@ -2,6 +2,14 @@
 
 from __future__ import annotations
 
+# `stop`, `kill`, `rm` and `down` convert and release nothing.
+__lazy_modules__ = [
+    "steersman_cli.commands.apps.compose",
+    "steersman_cli.compose.conversion.convert",
+    "steersman_cli.compose.releases",
+    "steersman_cli.compose.releases.running",
+]
+
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager

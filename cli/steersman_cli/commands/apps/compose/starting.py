@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+# Only an attached `up` prints logs or watches files.
+__lazy_modules__ = ["steersman_cli.commands.apps.compose", "steersman_cli.commands.apps.compose.logs"]
+
 import asyncio
 import math
 from collections.abc import Sequence
