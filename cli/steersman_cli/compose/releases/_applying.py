@@ -161,12 +161,18 @@ class Application:
             if not pending and not unconfirmed:
                 return
             ready = [name for name in pending if self._may_start(name, dependencies[name], names, pending)]
-            changes = [await start(name) for name in ready]
+            resumed = [name for name in ready if self._is_resumed(name)]
+            changes = await asyncio.gather(*map(start, resumed))  # each waits for its agent
+            changes += [await start(name) for name in ready if name not in resumed]
             pending = [name for name in pending if name not in ready]
             unconfirmed.update(ready)
             if any(changes) or not ready:
                 await asyncio.sleep(POLL_S)
                 await self._refresh()
+
+    def _is_resumed(self, name: str) -> bool:
+        """Whether a service only starts again, with the configuration that it has."""
+        return name in self._scope.kept and name in self.existing and self.existing[name].kind != "jobs"
 
     def _may_start(
         self, name: str, dependencies: Mapping[str, Document], selected: Collection[str], pending: Collection[str]
@@ -200,7 +206,7 @@ class Application:
         if old is not None and self.renewed.intersection(plan.owners):
             await self._remover.halt(old, restarting=True)  # its container is in its owner's old namespaces
             old = (await self._remover.services()).get(name)
-        if old is not None and name in scope.kept and old.kind != "jobs":
+        if old is not None and self._is_resumed(name):
             outcome = await self._workloads.resume(plan, old)
         else:
             await self._make_room(name)

@@ -66,10 +66,15 @@ class Objects:
             *(read(kind, f"{PROJECT},{PROJECT}!={self._project}") for kind in _states.WORKLOADS),
         )
 
-    def own(self, kinds: Collection[str]) -> list[Document]:
-        """Return the objects that `up` has made for this project, in the order of `kinds`."""
+    def own(self, kinds: Collection[str], only: Callable[[Document], bool] | None = None) -> list[Document]:
+        """Return the objects that `up` has made for this project, in the order of `kinds`.
+
+        `only` selects before the proof of ownership, which parses each object's applied manifest.
+        """
         documents = [document for kind in kinds for (found, _), document in self.live.items() if found == kind]
-        return [each for each in documents if project_of(each) == self._project and _ownership.is_own(each)]
+        return [
+            each for each in filter(only, documents) if project_of(each) == self._project and _ownership.is_own(each)
+        ]
 
     def applied(self, manifest: Document) -> Document | None:
         """Return what this project last wrote to the object with a manifest's name."""

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
-from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, project_of
-from steersman_cli.compose.releases._states import POLL_S, Container, Service, service_of
+from steersman_cli.compose.releases._polling import Poller
+from steersman_cli.compose.releases._states import Container, Service, service_of
 from steersman_common.notfound import ignoring
 from steersman_common.pods import stopping
 from steersman_common.pods.stopping import Request
@@ -25,14 +25,8 @@ def are_taken_by(service: Service) -> bool:
     return True in answers and False not in answers and service.kind != "cronjobs"
 
 
-async def unfinished_pods(client: AsyncClient, service: Service) -> list[Pod]:
-    labels = f"{PROJECT}={project_of(service.workload)},{SERVICE}={service_of(service.workload)}"
-    pods = await client.list(Pod, service.workload["metadata"]["namespace"], labels=labels)
-    return [pod for pod in pods.items if not pod.finished]
-
-
 async def carry_out(
-    client: AsyncClient,
+    poller: Poller,
     service: Service,
     request: Request,
     say: Callable[[str], None],
@@ -42,18 +36,18 @@ async def carry_out(
     serials: dict[str, int] = {}  # by UID
     silent_nodes: set[str] = set()
     while True:
-        pods = [pod for pod in await unfinished_pods(client, service) if only is None or pod.uid in only]
+        pods = [pod for pod in await poller.unfinished_pods(service) if only is None or pod.uid in only]
         if any(stopping.takes_requests(pod) is False and not pod.deleting for pod in pods):
             return False
         for pod in pods:
-            if pod.uid not in serials and not pod.deleting and (serial := await _send(client, pod, request)):
+            if pod.uid not in serials and not pod.deleting and (serial := await _send(poller.client, pod, request)):
                 serials[pod.uid] = serial
         awaited = [pod for pod in pods if _is_awaited(pod, request, serials.get(pod.uid))]
         for pod in awaited:
             if Container(pod).state == "unknown" and pod.spec.node_name not in silent_nodes:
                 silent_nodes.add(pod.spec.node_name)
                 say(f"service/{service_of(service.workload)}: waiting for node {pod.spec.node_name} to respond")
-        if not awaited or not await client.pause(POLL_S):  # in a simulation, nothing changes any more
+        if not awaited or not await poller.pause():  # in a simulation, nothing changes any more
             return True
 
 

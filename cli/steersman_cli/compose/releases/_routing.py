@@ -120,8 +120,12 @@ class Routing:
         if not _overlap.is_balancer(part):
             return []
         ports = _overlap.ports_of(part).keys()
-        others = [other for other in self._objects.own(["Service"]) if key_of(other) != key_of(part)]
-        return [other for other in others if _overlap.is_balancer(other) and ports & _overlap.ports_of(other).keys()]
+
+        def is_rival(other: Document) -> bool:
+            is_other_balancer = key_of(other) != key_of(part) and _overlap.is_balancer(other)
+            return is_other_balancer and bool(ports & _overlap.ports_of(other).keys())
+
+        return self._objects.own(["Service"], is_rival)
 
     async def _label_namespace(self, groups: Iterable[str], *, is_final: bool) -> None:
         """Add the namespace to the DNS groups of the shared networks. If that `is_final`, it leaves the others."""

@@ -316,22 +316,23 @@ async def services(
     if existing is None:
         existing = await containers(client, namespace, project)
     sets = await sets_with_exits(client, namespace, project)
+    by_service: dict[str, list[Container]] = {}
+    for container in existing:
+        if not container.is_one_off:
+            by_service.setdefault(container.service, []).append(container)
     return {
-        name: Service(
-            workload,
-            tuple(container for container in existing if container.service == name and not container.is_one_off),
-            _exited(workload, sets),
-        )
+        name: Service(workload, tuple(by_service.get(name, ())), _exited(workload, sets))
         for listed in lists
         for workload in listed
         if _is_own(workload) and (name := service_of(workload))
     }
 
 
-async def sets_with_exits(client: Reads, namespace: str, project: str) -> list[Document]:
-    """The project's ReplicaSets that do not replace some pods, because their containers have exited."""
+async def sets_with_exits(client: Reads, namespace: str, project: str, service: str | None = None) -> list[Document]:
+    """The ReplicaSets of a project or of one `service` that do not replace the pods whose containers have exited."""
+    labels = f"{PROJECT}={project},{SERVICE}={service}" if service else f"{PROJECT}={project}"
     with ignoring("Forbidden"):
-        sets = (await client.list("replicasets", namespace, labels=f"{PROJECT}={project}")).items
+        sets = (await client.list("replicasets", namespace, labels=labels)).items
         return [each for each in sets if exits.EXITED in each["metadata"].get("annotations", {})]
     return []
 

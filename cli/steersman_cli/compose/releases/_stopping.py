@@ -18,7 +18,8 @@ from steersman.types.meta import ObjectMeta
 from steersman_cli import sleeping
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _requests, _states
-from steersman_cli.compose.releases._states import POLL_S, STOPPED, Service
+from steersman_cli.compose.releases._polling import Poller
+from steersman_cli.compose.releases._states import STOPPED, Service
 from steersman_common import scaledtozero
 from steersman_common.notfound import ignoring
 from steersman_common.pods import exits, stopping
@@ -32,6 +33,7 @@ class Stopper:
     """Stops and starts the services of one Compose project in one namespace. `say` gets warnings and notes."""
 
     def __init__(self, client: AsyncClient, project: str, namespace: str, say: Callable[[str], None]) -> None:
+        self.poller = Poller(client, project, namespace)
         self._client = client
         self._project = project
         self._namespace = namespace
@@ -55,8 +57,8 @@ class Stopper:
             await self._await_deletion(kind, name)
 
     async def _await_deletion(self, kind: str, name: str) -> None:
-        while (await self._client.list(kind, self._namespace, fields=f"metadata.name={name}")).items:
-            if not await self._client.pause(POLL_S):
+        while await self.poller.exists(kind, name):
+            if not await self.poller.pause():
                 return  # in a simulation, nothing changes any more
 
     # --- stopping ---
@@ -84,7 +86,7 @@ class Stopper:
         if _requests.are_taken_by(service):
             await self._update(service, partial(_mark_stopped, restarting=restarting))
             request = Request(stop=True, grace=grace, signal=signal)
-            if await _requests.carry_out(self._client, service, request, self._say):
+            if await _requests.carry_out(self.poller, service, request, self._say):
                 return
         await self.halt(service, grace, restarting=restarting)
 
@@ -96,14 +98,14 @@ class Stopper:
         if service.kind == "jobs" and all(container.pod.finished for container in service.containers):
             return
         await self._update(service, partial(_remove_pods, restarting=restarting))
-        while pods := await _requests.unfinished_pods(self._client, service):
+        while pods := await self.poller.unfinished_pods(service):
             for pod in pods:
                 if service.kind == "cronjobs" and pod.metadata.controller is not None and not pod.deleting:
                     await self.delete("jobs", pod.metadata.controller.name)
                 # A grace period of 0 would remove the pod before its container has stopped.
                 if grace is not None and (pod.metadata.deletion_grace_period_seconds or 0) > max(1, grace):
                     await self.delete("pods", pod.name, grace=max(1, grace))
-            if not await self._client.pause(POLL_S):
+            if not await self.poller.pause():
                 return  # in a simulation, nothing changes any more
 
     # --- starting ---
@@ -134,7 +136,7 @@ class Stopper:
         idle = service.idle(also_restarting=also_restarting)
         kept = {container.pod.uid for container in idle if container.starts_in_place}
         if kept:
-            await _requests.carry_out(self._client, service, Request(), self._say, only=kept)
+            await _requests.carry_out(self.poller, service, Request(), self._say, only=kept)
         await asyncio.gather(
             *(self.delete("pods", each.pod.name, wait=True) for each in idle if each.pod.uid not in kept)
         )
@@ -144,12 +146,12 @@ class Stopper:
 
     async def forget_exits(self, service: Service) -> None:
         """Let a Deployment replace the pods whose containers had exited. Delete or start those pods first."""
-        for replica_set in await _states.sets_with_exits(self._client, self._namespace, self._project):
-            if _states.service_of(replica_set) == _states.service_of(service.workload):
-                with ignoring("NotFound"):
-                    await self._client.patch(
-                        "replicasets", replica_set["metadata"]["name"], exits.patch({}), self._namespace
-                    )
+        name = _states.service_of(service.workload)
+        for replica_set in await _states.sets_with_exits(self._client, self._namespace, self._project, name):
+            with ignoring("NotFound"):
+                await self._client.patch(
+                    "replicasets", replica_set["metadata"]["name"], exits.patch({}), self._namespace
+                )
 
 
 def waves(names: Iterable[str], project: Project | None) -> Iterator[list[str]]:

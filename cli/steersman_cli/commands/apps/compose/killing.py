@@ -16,6 +16,7 @@ from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.commands.apps.compose.stopping import refuse_data_loss, stop_services
 from steersman_cli.compose.releases import _requests, _states
 from steersman_cli.compose.releases._states import Service
+from steersman_cli.compose.releases._stopping import Stopper
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import print_line
 from steersman_common.pods.stopping import KILL, Request
@@ -71,13 +72,13 @@ def kill(invocation: Invocation, services: tuple[str, ...], signal: str) -> None
     before = invocation.run(lambda client: _targets(invocation, client, selected))
     is_ending = signal in _ENDING or any(_ends(service, signal) for service in before.values())
 
-    async def send(client: AsyncClient, name: str, service: Service) -> None:
+    async def send(client: AsyncClient, stopper: Stopper, name: str, service: Service) -> None:
         running = {container.pod.uid for container in service.containers if container.state == "running"}
         if _ends(service, signal):
-            await invocation.remover(client).stop_service(service, 0 if signal == KILL else None, signal=signal)
+            await stopper.stop_service(service, 0 if signal == KILL else None, signal=signal)
         elif not running:
             raise click.ClickException(await invocation.absence(client, name, service))
-        elif not await _requests.carry_out(client, service, Request(signal=signal), say, only=running):
+        elif not await _requests.carry_out(stopper.poller, service, Request(signal=signal), say, only=running):
             raise _cannot_signal(name, signal)
         print_line(f"service/{name} {'killed' if signal == KILL else f'got {signal}'}")
 
@@ -89,7 +90,8 @@ def kill(invocation: Invocation, services: tuple[str, ...], signal: str) -> None
             if signal != KILL and not _requests.are_taken_by(service):
                 raise _cannot_signal(name, signal)
         await refuse_data_loss(client, {name: each for name, each in targets.items() if _ends(each, signal)})
-        await asyncio.gather(*(send(client, name, service) for name, service in sorted(targets.items())))
+        stopper = invocation.remover(client)
+        await asyncio.gather(*(send(client, stopper, name, service) for name, service in sorted(targets.items())))
 
     with invocation.locked("kill", force=True) if is_ending else nullcontext():
         invocation.run(work)
