@@ -87,3 +87,9 @@ def test_compose_ps_imports_neither_the_loader_nor_the_conversion(kubeconfig: Pa
 
     assert not modules & {"steersman.client", "steersman_cli.compose.loading.project"}
     check_counts(modules, own_limit=111, total_limit=111 + 275)
+
+
+def test_compose_logs_does_without_the_conversion(kubeconfig: Path, tmp_path: Path) -> None:
+    modules = imports_of(f"--kubeconfig {kubeconfig} compose -p shop logs", tmp_path)
+
+    assert not modules & {"steersman_cli.compose.conversion.convert", "steersman_cli.compose.releases.running"}
