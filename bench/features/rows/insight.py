@@ -34,6 +34,8 @@ def _why(trial: Trial) -> None:
 
     eventually(are_unschedulable, "the scheduler has tried every pod")
     trial.in_turns("why, pods that fit no node", [steer], "why", "-o", "json", check=mentions(*names))
+    health = f"/ui/api/health?namespace={namespace}"
+    trial.in_turns("the dashboard's health", [steer], "get", "--raw", health, check=mentions(*names))
     trial.in_turns("why deployment/NAME", [steer], "why", f"deployment/{names[0]}", check=mentions("cpu"))
     trial.in_turns(
         "events", [steer, trial.systems.kubectl.having("--namespace", namespace)], "events", check=mentions(*names)
