@@ -86,7 +86,7 @@ def test_compose_ps_imports_neither_the_loader_nor_the_conversion(kubeconfig: Pa
     modules = imports_of(f"--kubeconfig {kubeconfig} compose -p shop ps", tmp_path)
 
     assert not modules & {"steersman.client", "steersman_cli.compose.loading.project"}
-    check_counts(modules, own_limit=111, total_limit=111 + 275)
+    check_counts(modules, own_limit=103, total_limit=103 + 275)
 
 
 def test_compose_logs_does_without_the_conversion(kubeconfig: Path, tmp_path: Path) -> None:
