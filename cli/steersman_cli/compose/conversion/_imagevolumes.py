@@ -7,11 +7,14 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
 from steersman.document import Document
+
+if TYPE_CHECKING:
+    from steersman_cli.compose.loading.project import Project
 
 # Annotation of a workload: the VOLUME directories that its conversion considered, as JSON. Versions up to 0.6.0 did not
 # set it, and left these directories in the container.
@@ -70,6 +73,13 @@ def sources(services: Mapping[str, Document], name: str) -> set[str]:
     """Return the services whose volumes a service mounts through `volumes_from`, directly or not."""
     others = {entry.partition(":")[0] for entry in services[name].get("volumes_from") or ()} & services.keys()
     return others.union(*(sources(services, other) for other in others))
+
+
+def with_temporary_volumes(project: Project) -> set[str]:
+    """Return the services that get new anonymous volumes for each run. A job keeps those that another job mounts."""
+    entries = (entry for service in project.all_services.values() for entry in service.get("volumes_from") or ())
+    shared = {entry.partition(":")[0] for entry in entries} - {project.one_off}
+    return set(filter(project.runs_once, project.all_services)) - shared
 
 
 def record(volumes: Iterable[str]) -> str:

@@ -61,7 +61,7 @@ class Storage:
         self._added_claims: set[str] = set()
         self._project = project.document
         self._services = project.all_services
-        self._runs_once = project.runs_once
+        self._temporary = _imagevolumes.with_temporary_volumes(project)
         self._tree = Tree(project)
         self._labelled = labelled
         self._site = site
@@ -234,7 +234,7 @@ class Storage:
         if source := mount.get("source"):
             claim = self.claim_of(source)
             pod.add_claim(object_name(f"volume-{source}"), claim, target, **options)
-        elif self._runs_once(owner):  # each run is a new container, which gets a new volume
+        elif owner in self._temporary:
             pod.add(f"volume-{number}", {"emptyDir": {}}, target, **options)
         elif _nodechoice.is_global(service) or replicas(service) > 1:
             pod.add(f"volume-{number}", {"emptyDir": {}}, target, **options)

@@ -78,8 +78,15 @@ def test_a_step_or_a_job_gets_a_claim_only_for_a_volume_of_a_service(keys):
     assert not conversion.findings
 
 
+def test_a_job_keeps_a_volume_that_another_job_mounts():
+    job = {"triggers": {"manual": True}}
+    conversion = with_volumes({"first": ["/data"]}, first=job, second=job | {"volumes_from": ["first"]})
+    assert dict(claims_by_path(conversion, "second"))["/data"]
+    assert claims_by_path(conversion, "second") == claims_by_path(conversion, "first")
+
+
 def test_run_does_not_mount_the_anonymous_volumes_of_its_service():
-    project = _oneoff.with_overrides(project_of(db={"restart": "always"}), "db", {"volumes": []})
+    project = _oneoff.with_overrides(project_of(db={}, heir={"volumes_from": ["db"]}), "db", {"volumes": []})
     conversion = convert(project, local=True, image_volumes={"db": ["/data"]})
     assert conversion.services["db"][-1]["kind"] == "Job"
     (volume,) = _oneoff.pod_of(conversion, "db", name="", stdin=False)["spec"]["volumes"]
