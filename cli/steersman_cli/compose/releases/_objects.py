@@ -160,7 +160,8 @@ def _replaced(live: Document | None, manifest: Document, annotations: Mapping[st
 def _is_applied(live: Document, manifest: Document, annotations: Mapping[str, str]) -> bool:
     """Whether a write is certain to change nothing. In doubt, the cluster decides."""
     previous = _ownership.applied(live)
-    if not (_contains(manifest, previous) and _contains(previous, manifest) and _contains(live, manifest)):
+    is_same = previous == manifest or (_contains(manifest, previous) and _contains(previous, manifest))
+    if not (is_same and _contains(live, manifest)):
         return False
     has_annotations = _contains(live["metadata"].get("annotations"), dict(annotations))
     return has_annotations and _adds_only_defaults(live["spec"].get("template"), manifest["spec"].get("template"))
