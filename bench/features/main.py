@@ -22,8 +22,19 @@ from bench.features.systems import Systems
 from bench.features.trial import GROWTH, Row, Trial
 from bench.harness import CLOCK, noise_gauge, running_lab
 from lab import cluster
+from lab.topology import LabError
+from steersman.errors import ApiError
 
-FAILURES: Final = (RowError, AssertionError, OSError, subprocess.TimeoutExpired)
+FAILURES: Final = (
+    RowError,
+    ApiError,
+    LabError,
+    AssertionError,
+    LookupError,
+    OSError,
+    ValueError,
+    subprocess.TimeoutExpired,
+)
 
 
 def _run_trial(systems: Systems, row: Row, size: int, directory: Path, seed: int) -> Trial:

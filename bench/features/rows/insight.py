@@ -52,7 +52,7 @@ def _pods(trial: Trial) -> None:
     has_all_pods = mentions(*(pod["metadata"]["name"] for pod in pods))
     trial.in_turns("get pods", clients, "get", "pods", check=has_all_pods)
     trial.in_turns("describe pods", clients, "describe", "pods", check=has_all_pods)
-    trial.in_turns("why, healthy", [steer], "why", check=mentions("No problems"))
+    trial.in_turns("why, healthy", [steer], "why", check=mentions("Found no problems"))
     trial.time("trace", steer, "trace", "deployment/web", check=mentions("web"))
     node = pods[0]["spec"]["nodeName"]
     drain = ("whatif", "drain", node, "--ignore-daemonsets", "-o", "json")
