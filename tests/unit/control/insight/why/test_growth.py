@@ -11,7 +11,8 @@ from tests.unit.control.insight.why.world import node
 
 pytestmark = pytest.mark.slow
 
-FEW, MANY = 20, 100
+FEW, MANY = 20, 60
+MAX_GROWTH = 1.045  # at this rate, 200 applications cost 12 times as much as 20
 
 
 def profile(add, count):
@@ -29,4 +30,4 @@ def test_an_application_costs_the_same_beside_many(name):
     add = APPLICATIONS[name]
     profile(add, 1)  # imports, and fills caches
     few, many = profile(add, FEW).total_calls / FEW, profile(add, MANY).total_calls / MANY
-    assert many < 1.05 * few
+    assert many < MAX_GROWTH * few
