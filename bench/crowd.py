@@ -26,6 +26,7 @@ class Crowd:
 
     def __init__(self, topology: Topology, count: int, at_once: int, known: Sequence[Host]) -> None:
         self.worst_s, self.lost = 0.0, 0  # worst heartbeat latency and lost sessions, as of the last `ask`
+        self.late_s = 0.0  # the longest stall of the hollow nodes' own process
         self.handed_over = 0
         self.handover_s = 0.0  # the longest time that a node had no session after a handover
         self._count = count
@@ -59,6 +60,7 @@ class Crowd:
         print(file=self._process.stdin, flush=True)
         report: dict[str, Any] = json.loads(self._process.stdout.readline())
         self.worst_s, self.lost = max(self.worst_s, report["worst_s"]), self.lost + report["lost"]
+        self.late_s = max(self.late_s, report["late_s"])
         self.handed_over += report["handed_over"]
         self.handover_s = max(self.handover_s, report["handover_s"])
         for reason, count in report["losses"].items():

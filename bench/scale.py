@@ -104,6 +104,8 @@ async def _growing(
     """Yield the measurements taken while the nodes connect and the pods scale up."""
     yield at_most("all sessions up", await crowd.connected(), "s", max(2, size.nodes / 100))
     yield Figure("worst heartbeat while they came", crowd.worst_s, "s")
+    yield Figure("longest stall of the simulated nodes meanwhile", crowd.late_s, "s")
+    yield at_most("nodes called lost meanwhile", await count_lost_nodes(client), "", 0)
     crowd.worst_s = 0.0
     idle_cores = await _at_rest(leader)
     yield at_most("nodes at rest: CPU", 100 * idle_cores, "% core", max(5, 0.015 * size.nodes))
