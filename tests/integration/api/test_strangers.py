@@ -58,10 +58,12 @@ def plausible(method: MethodDescriptor) -> Message:
         metadata = {"name": "x", "namespace": "default"}
         request.object.json = msgspec.json.encode({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
     match method.full_name:
-        case "steersman.v1.Objects.Batch":
+        case "steersman.v1.Objects.Batch" | "steersman.v1.Objects.Sequence":
             request.writes.add().delete.CopyFrom(
                 objects_pb2.DeleteRequest(type=objects_pb2.Type(kind="Deployment"), namespace="default", name="x")
             )
+        case "steersman.v1.Objects.SurveyData":
+            request.json = b'{"namespace": "default", "project": "x"}'
         case "steersman.v1.Encryption.ReportEncryption":
             request.member.name = "control-1"
         case "steersman.v1.Objects.Patch":
@@ -143,7 +145,10 @@ async def test_a_stranger_gets_nothing(control, user, method):
         if name == "Objects.Problems":
             assert b"records" not in (await call_method(channel, method)).json
             return
-        if name == "Objects.Batch":
+        if name == "Cluster.Locate":  # only the node whose machine ID and boot ID the caller knows
+            assert not (await call_method(channel, method)).node
+            return
+        if name in ("Objects.Batch", "Objects.Sequence"):
             assert (await call_method(channel, method)).results[0].error.reason == "Forbidden"
             return
         refused = await refusal_of(channel, method)
