@@ -676,9 +676,11 @@ steer compose rm: {does: command}
 steer compose rm --force: {takes: nothing}
 steer compose rm --stop: {takes: nothing}
 steer compose rm --volumes: {takes: nothing}
+steer compose rm --yes: {takes: nothing}
 steer compose rm -f: {takes: nothing}
 steer compose rm -s: {takes: nothing}
 steer compose rm -v: {takes: nothing}
+steer compose rm -y: {takes: nothing}
 steer compose rm <1>: {takes: text, values: -1}
 steer compose rollback: {does: command}
 steer compose rollback --all: {takes: nothing}
