@@ -24,9 +24,9 @@ def nested_in(outer: Mount, destinations: Iterable[str]) -> Iterator[tuple[str, 
     top = absolute(outer.destination)
     prefix = f"{top.rstrip('/')}/"  # comparing texts costs a tenth of `Path.parents`
     inside = {
-        PurePosixPath(path): destination
+        PurePosixPath(text): destination
         for destination in destinations
-        if (path := absolute(destination)) != top and path.startswith(prefix)
+        if (text := absolute(destination)) != top and text.startswith(prefix)
     }
     for path, destination in inside.items():
         if inside.keys().isdisjoint(path.parents):
