@@ -24,6 +24,7 @@ async def test_an_idle_thread_takes_the_next_call() -> None:
     first = await in_thread(threading.current_thread)
     await until(lambda: threads._idle)
     assert await in_thread(threading.current_thread) is first
+    await until(lambda: threads._idle)  # or it would become idle in the next test
 
 
 async def test_calls_that_hang_delay_no_other_call() -> None:
@@ -34,6 +35,7 @@ async def test_calls_that_hang_delay_no_other_call() -> None:
     finally:
         disk.set()
         await asyncio.gather(*hung)
+    await until(lambda: len(threads._idle) > len(hung))
 
 
 @pytest.mark.parametrize("change", [lambda: mounts.unshare(mounts.CLONE_FS), lambda: mounts.enter("/proc/self/ns/uts")])

@@ -33,6 +33,8 @@ async def test_claims_are_released_only_without_a_mix(monkeypatch, passing_check
     set_hold = AsyncMock(
         side_effect=lambda _client, _volume, backup: log.append("hold" if backup else "release") or was_held
     )
+    monkeypatch.setattr(ClaimRestorer, "_volume", AsyncMock())
+    monkeypatch.setattr(ClaimRestorer, "_check_unused", AsyncMock())
     monkeypatch.setattr(ClaimRestorer, "_locate", AsyncMock(side_effect=checks))
     monkeypatch.setattr(ClaimRestorer, "_take_current_data_along", AsyncMock())
     monkeypatch.setattr(ClaimRestorer, "_plan", AsyncMock(side_effect=lambda *_: Mock()))
