@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from bench.harness import CLOCK
-from control.ca import files
+from steersman_control.ca import files
 
 HOST: Final = "127.0.0.1"
 PROGRAMS: Final = ("etcd", "kube-apiserver")

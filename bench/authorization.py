@@ -11,12 +11,12 @@ from collections.abc import Callable
 from statistics import median
 
 from bench.harness import CLOCK, Figure
-from control.api.authorization import Access, ClusterAuthorizer, default_roles
-from control.ca.identity import AUTHENTICATED, Caller
-from control.registry import REGISTRY, encode
-from control.store.interface import Put, Txn
-from control.store.local import LocalStore
 from steersman.document import Document
+from steersman_control.api.authorization import Access, ClusterAuthorizer, default_roles
+from steersman_control.ca.identity import AUTHENTICATED, Caller
+from steersman_control.registry import REGISTRY, encode
+from steersman_control.store.interface import Put, Txn
+from steersman_control.store.local import LocalStore
 
 ROUNDS = 7
 REPEATS = 50_000  # cached decisions, which take about 20 ms together

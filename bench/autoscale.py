@@ -11,12 +11,12 @@ from typing import Any
 
 from bench.harness import CLOCK, Figure, at_most, running_lab
 from bench.pods import IMAGE
-from control.controllers.workloads.podautoscaler import SYNC_S
-from lab.topology import Topology
 from steersman.client import AsyncClient
 from steersman.streams import run as execute
 from steersman.types import Deployment, Pod
 from steersman_common.pods import surges
+from steersman_control.controllers.workloads.podautoscaler import SYNC_S
+from steersman_lab.topology import Topology
 
 ROUNDS, ROUND_LIMIT_S = 2, 180
 WORK = "until [ -e /busy ]; do sleep 0.2; done; while :; do :; done"

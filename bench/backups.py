@@ -23,10 +23,10 @@ from typing import Final, NamedTuple
 from unittest.mock import Mock
 
 from bench.harness import CLOCK, STEER, Figure, at_most, client_environment, on_host, rss_mb, running_lab, tree_cpu_s
-from lab import hosts
-from lab.drill.applications import BUSYBOX
-from lab.topology import Topology
-from node.volumes.transfer.changes import RECENT_S
+from steersman_lab import hosts
+from steersman_lab.drill.applications import BUSYBOX
+from steersman_lab.topology import Topology
+from steersman_node.volumes.transfer.changes import RECENT_S
 from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.verifying import ledger, rotation, turns
 from tests.support.restic import served

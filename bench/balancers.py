@@ -17,11 +17,11 @@ import time
 from typing import Any
 
 from bench.harness import CLOCK, Figure, at_most, running_lab
-from lab import cluster, hosts
-from lab.topology import Topology
 from steersman import Client
 from steersman.types import Node, Service
 from steersman_common.annotations import ANNOUNCED_BY
+from steersman_lab import cluster, hosts
+from steersman_lab.topology import Topology
 
 ADDRESS = "172.29.0.200"
 CLIENTS, REQUEST_TIMEOUT_S = 10, 1.0

@@ -60,7 +60,9 @@ def _roll_out(system: Steersman, client: httpx.Client, number: int) -> None:
 
 
 def _measure(system: Steersman, client: httpx.Client, minutes: int) -> list[Figure]:
-    member = next(path for path in system.host.processes() if b"steer-control" in (path / "cmdline").read_bytes())
+    member = next(
+        path for path in system.host.processes() if b"steersman_control.main" in (path / "cmdline").read_bytes()
+    )
     time.sleep(SETTLE_S)
     empty, samples, began = _memory_mb(member), [], CLOCK.monotonic()
     system.apply(*(service(f"app-{number}", {"app": f"app-{number}"}) for number in range(APPLICATIONS)))

@@ -23,12 +23,12 @@ import grpc.aio
 import msgspec
 
 from bench.harness import CLOCK
-from control.ca import files
-from control.raft.interface import RaftConfig
-from control.store.etcd import rpc_pb2 as epb
 from steersman.transport import CHANNEL_OPTIONS, credentials
 from steersman.v1 import cluster_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.ca import files
+from steersman_control.raft.interface import RaftConfig
+from steersman_control.store.etcd import rpc_pb2 as epb
 
 VALUE: Final = "x" * 1024
 STEER_CONTROL: Final = str(Path(sys.executable).with_name("steer-control"))

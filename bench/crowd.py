@@ -11,10 +11,10 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
 from bench.harness import CLOCK
-from lab.topology import GRPC_PORT, Host, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Deployment, Pod
+from steersman_lab.topology import GRPC_PORT, Host, Topology
 
 LIMIT_S: Final = 240.0  # the longest wait without progress, even on a busy machine
 IMAGE: Final = "registry.lab/library/busybox:latest"

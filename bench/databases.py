@@ -26,8 +26,8 @@ from typing import Final, NamedTuple
 from bench import replicated
 from bench.harness import Figure, timed
 from bench.volumes import KINDS, row, volume_and_directory
-from node.volumes.diskimages import btrfs
 from steersman_common.volumes import failover
+from steersman_node.volumes.diskimages import btrfs
 
 ROUNDS: Final = 9
 INSERTS: Final = 300

@@ -7,11 +7,11 @@ import subprocess
 from statistics import median
 
 from bench.harness import CLOCK, Figure, at_most, running_lab
-from lab import cluster, hosts
-from lab.topology import REST_PORT, Host, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
+from steersman_lab import cluster, hosts
+from steersman_lab.topology import REST_PORT, Host, Topology
 
 LEADER_ROUNDS, NODE_ROUNDS = 10, 3
 IMAGE = "registry.lab/library/busybox:latest"

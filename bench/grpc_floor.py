@@ -12,8 +12,8 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
-from control.api.grpc.server import OPTIONS
 from steersman_common.process.eventloop import EventLoop
+from steersman_control.api.grpc.server import OPTIONS
 
 
 async def _put(_request: bytes, _context: object) -> bytes:

@@ -20,9 +20,9 @@ from dataclasses import asdict, dataclass
 from functools import cache
 from pathlib import Path
 
-from lab import cluster, hosts
-from lab.topology import Topology
 from steersman.clock import SystemClock
+from steersman_lab import cluster, hosts
+from steersman_lab.topology import Topology
 
 CLOCK = SystemClock()
 STEER = str(Path(sys.executable).with_name("steer"))

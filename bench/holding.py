@@ -27,10 +27,10 @@ from typing import Final, NamedTuple
 import click
 
 from bench.harness import CLOCK, Figure, at_most, cpu_s, noise_gauge, show
-from lab.balancer import enter_network
-from lab.drill.applications import deployment, service
 from steersman.document import Document
 from steersman.types import Pod
+from steersman_lab.balancer import enter_network
+from steersman_lab.drill.applications import deployment, service
 from tests.e2e.compose.shop import WEB, Shop, load_django
 from tests.e2e.labs import raised
 from tests.e2e.monitored.applications import document, host_of, ingress

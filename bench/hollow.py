@@ -1,7 +1,7 @@
 """Simulates many nodes without containers in one process, like the hollow nodes of Kubernetes' kubemark.
 
-Each node uses the real agent's session code (`node.controlplane.session`). Its pods are those of every
-simulation (`control.simulation.pods`). This shows how the control plane copes with many nodes: how late it acknowledges
+Each node uses the real agent's session code (`steersman_node.controlplane.session`). Its pods are those of every
+simulation (`steersman_control.simulation.pods`). This shows how the control plane copes with many nodes: how late it acknowledges
 heartbeats, and whether it loses sessions.
 """
 
@@ -24,13 +24,6 @@ import grpc.aio
 import msgspec
 
 from bench.hollowsession import HollowSession, Record
-from control.ca.certificates import CertificateAuthority
-from control.ca.files import PkiFolder
-from control.simulation.pods.host import Host, Step
-from control.simulation.pods.pod import SimulatedPod, record_events
-from node.controlplane.credentials import new_key
-from node.controlplane.session import Lease
-from node.host.isolation import keep_running
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.document import Document
 from steersman.transport import PATIENT_OPTIONS
@@ -40,6 +33,13 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.process.eventloop import EventLoop
 from steersman_common.process.limits import allow_all_open_files
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_control.ca.files import PkiFolder
+from steersman_control.simulation.pods.host import Host, Step
+from steersman_control.simulation.pods.pod import SimulatedPod, record_events
+from steersman_node.controlplane.credentials import new_key
+from steersman_node.controlplane.session import Lease
+from steersman_node.host.isolation import keep_running
 
 START_S: Final = 0.2  # the simulated startup time of a pod
 POLL_S: Final = 0.25

@@ -1,7 +1,7 @@
 """The session of a hollow node (`bench.hollow`), and the record of its heartbeats and of why it ended.
 
 A handover is not a loss. The leader serves a growing cluster's first nodes itself, and later ends those sessions on
-purpose, to move them to followers (see `control.sessions.coordinator`).
+purpose, to move them to followers (see `steersman_control.sessions.coordinator`).
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 
 import grpc.aio
 
-from control.sessions.coordinator import AT_ONCE_S
-from node.controlplane.session import ControlPlane, Handler
+from steersman_control.sessions.coordinator import AT_ONCE_S
+from steersman_node.controlplane.session import ControlPlane, Handler
 
 
 @dataclass(slots=True)

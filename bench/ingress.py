@@ -22,13 +22,13 @@ import uvloop
 from msgspec.structs import replace
 
 from bench.harness import CLOCK, Figure, at_most, cpu_s
-from control.ingress import ingresses, joining, rules
-from node.envoy.manager import EnvoyManager
-from node.envoy.program import bundled_envoy
-from node.state.assignments import Assignments
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
+from steersman_control.ingress import ingresses, joining, rules
+from steersman_node.envoy.manager import EnvoyManager
+from steersman_node.envoy.program import bundled_envoy
+from steersman_node.state.assignments import Assignments
 
 # Ports. FLOOR is the static baseline proxy, ALIKE is that proxy with the FORWARDED headers, and HTTP and HTTPS belong
 # to the agent's proxy.

@@ -8,16 +8,16 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 from bench.harness import CLOCK
-from control.api.context import ApiContext, ClusterNetwork
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca import identity
-from control.controllers.manager import ControllerManager
-from control.controllers.nodes import nodelifecycle
-from control.store.local import LocalStore
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
+from steersman_control.api.context import ApiContext, ClusterNetwork
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca import identity
+from steersman_control.controllers.manager import ControllerManager
+from steersman_control.controllers.nodes import nodelifecycle
+from steersman_control.store.local import LocalStore
 
 ENTROPY = SystemEntropy()
 READY = {"type": "Ready", "status": "True"}

@@ -35,7 +35,7 @@ from bench.rest import NAMESPACE as CONFIG_MAPS
 from bench.rest import config_map
 from bench.servers import Connection, request_of, run_load
 from bench.targets import MEDIA, ROOT, Target, build_client_go, running_target
-from control.registry.schemas import BUSY_DOCUMENTS
+from steersman_control.registry.schemas import BUSY_DOCUMENTS
 from tests.support.releases import RELEASES, released_steer
 
 TIMERS: Final = callgrind.Timers(slowdown=50, long_s=0.5)
@@ -143,7 +143,10 @@ def _count(target: Target, dumps: Path, row: Row, prefix: str) -> float:
 def _measure_member(checkout: Path, names: Sequence[str], rounds: int) -> Iterator[tuple[str, list[float]]]:
     """Yield each row's name, with the instructions of one operation in each round."""
     with tempfile.TemporaryDirectory(prefix="steersman-callgrind-") as directory:
-        command = (*callgrind.server_command(checkout, "control.main", TIMERS, Path(directory)), "--node-lease=1h")
+        command = (
+            *callgrind.server_command(checkout, "steersman_control.main", TIMERS, Path(directory)),
+            "--node-lease=1h",
+        )
         with running_target(checkout, command) as target, ExitStack() as setups:
             for number in range(BUSY_DOCUMENTS // REQUESTS):  # under load, a member compiles a check of the schema
                 _create(target, f"busy-{number}", lambda: None)

@@ -7,8 +7,8 @@ from pathlib import Path
 from statistics import median
 
 from bench.harness import CLOCK, Figure, at_most, cpu_s, rss_mb, running_lab
-from lab import hosts
-from lab.topology import Topology
+from steersman_lab import hosts
+from steersman_lab.topology import Topology
 
 ROUNDS = 3
 SETTLE_S, WATCH_S = 10.0, 20.0  # the pause after the last change, and the time over which CPU usage is measured

@@ -10,9 +10,9 @@ import aiohttp
 
 from bench.harness import CLOCK, Figure, at_most, cpu_s, on_host, running_lab
 from bench.pods import _started as start_pods
-from lab import hosts
-from lab.topology import Topology
 from steersman.client import AsyncClient
+from steersman_lab import hosts
+from steersman_lab.topology import Topology
 
 PODS = 100
 SPAN_S = 60.0  # four intervals

@@ -17,11 +17,11 @@ import tempfile
 from pathlib import Path
 
 from bench.harness import Figure
-from net.network import PodNetwork
-from net.plan import Underlay, pod_mtu
-from net.view import HostNetwork, NetworkView
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import EndpointSlice, Node, Service
+from steersman_net.network import PodNetwork
+from steersman_net.plan import Underlay, pod_mtu
+from steersman_net.view import HostNetwork, NetworkView
 
 NETNS = Path("/run/netns")
 BARE_MTU = pod_mtu(Underlay("eth0", 1500))

@@ -12,10 +12,10 @@ from typing import Final
 
 from bench.crowd import POD_RANGE, bystander, count_lost_nodes, crowd_of, scaled
 from bench.harness import Figure, at_most, running_lab
-from lab import cluster, hosts
-from lab.topology import Topology
 from steersman.client import AsyncClient
 from steersman.types import Deployment
+from steersman_lab import cluster, hosts
+from steersman_lab.topology import Topology
 
 HOLLOW: Final = 300
 PODS: Final = 3_000

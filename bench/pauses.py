@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from bench.backups import FILES_PER_DIRECTORY, NAMESPACE, Cluster, new_repository
 from bench.harness import Figure, at_most, running_lab
-from node.volumes.transfer.changes import RECENT_S
+from steersman_node.volumes.transfer.changes import RECENT_S
 
 CLAIM_BYTES: Final = 8 << 30
 PIECE_BYTES: Final = 1_000_000

@@ -10,9 +10,9 @@ import asyncio
 from statistics import median
 
 from bench.harness import CLOCK, Figure, at_most, on_host, running_lab, timed
-from lab.topology import Topology
 from steersman.client import AsyncClient
 from steersman.types import Deployment, Pod
+from steersman_lab.topology import Topology
 
 IMAGE = "registry.lab/library/busybox:latest"
 ROUNDS = 3

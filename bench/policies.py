@@ -11,13 +11,13 @@ from typing import Any
 
 from bench.harness import Figure
 from bench.network import NETNS, Bench, ip
-from net.kernel.netns import NamespaceThread
-from net.kernel.nft import Nftables
-from net.network import PodNetwork
-from net.view import HostNetwork, NetworkView, PolicyView
 from steersman.clock import Clock
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
+from steersman_net.kernel.netns import NamespaceThread
+from steersman_net.kernel.nft import Nftables
+from steersman_net.network import PodNetwork
+from steersman_net.view import HostNetwork, NetworkView, PolicyView
 
 POLICIES, PODS, HERE, MORE = 100, 1000, 50, 20  # HERE of the PODS are local, and MORE are added one at a time
 GOAL_MS = 10.0

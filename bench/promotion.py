@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Final
 
 from bench.harness import Figure, at_most, timed
-from lab import hosts
-from lab.drill.applications import stateful_set
 from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.types import Node, Pod
+from steersman_lab import hosts
+from steersman_lab.drill.applications import stateful_set
 from tests.e2e.datahistories import classes, database
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually

@@ -25,12 +25,12 @@ import zstandard
 from bench.peers.images import large_image
 from bench.runtime import running_containerd, running_registry
 from bench.slowlink import slow_link
-from lab import images
-from node.runtime.client import Containerd
-from node.runtime.images import unpack
-from node.runtime.images.pull import Images
-from node.runtime.images.sources import PullSettings
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_lab import images
+from steersman_node.runtime.client import Containerd
+from steersman_node.runtime.images import unpack
+from steersman_node.runtime.images.pull import Images
+from steersman_node.runtime.images.sources import PullSettings
 
 
 def with_zstd(image: images.BuiltImage) -> images.BuiltImage:

@@ -33,7 +33,7 @@ REPLICAS: Final = 10
 TIMERS: Final = callgrind.Timers(slowdown=10, long_s=1.5)  # an agent collects Events for a second
 SETTLE_S: Final = 20.0
 IDLE_S: Final = 20.0  # two periods of the slowest timers that fire
-MODULES: Final = {"agent": "node.main", "member": "control.main"}
+MODULES: Final = {"agent": "steersman_node.main", "member": "steersman_control.main"}
 DEPLOYMENTS: Final = "/apis/apps/v1/namespaces/default/deployments"
 EVENTS: Final = "/api/v1/namespaces/default/events"
 

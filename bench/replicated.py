@@ -14,17 +14,17 @@ from typing import Final
 
 from bench.harness import CLOCK, Figure, at_most, timed
 from bench.volumes import new_volume
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.diskimages import diskimage
-from node.volumes.failover import copies, snapshots
-from node.volumes.failover.protocol import Question
-from node.volumes.records import provisioned
-from node.volumes.records.lineage import Stage
-from node.volumes.space.room import Room
-from node.volumes.upkeep import preparation
 from steersman.clock import rfc3339
 from steersman_common.volumes import failover, local
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.failover import copies, snapshots
+from steersman_node.volumes.failover.protocol import Question
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.records.lineage import Stage
+from steersman_node.volumes.space.room import Room
+from steersman_node.volumes.upkeep import preparation
 
 ROUNDS: Final = 7
 MEBIBYTE, PAGE = 1 << 20, 8192

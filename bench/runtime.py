@@ -21,13 +21,13 @@ import time
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 
-from lab import images
-from node.runtime.images.sources import PullSettings
-from node.runtime.interface import ContainerKey, ContainerSpec, SandboxSpec
-from node.runtime.oci.cgroups import Cgroups
-from node.runtime.runtime import ContainerdRuntime
 from steersman.clock import SystemEntropy
 from steersman_common.images.hosts import Hosts
+from steersman_lab import images
+from steersman_node.runtime.images.sources import PullSettings
+from steersman_node.runtime.interface import ContainerKey, ContainerSpec, SandboxSpec
+from steersman_node.runtime.oci.cgroups import Cgroups
+from steersman_node.runtime.runtime import ContainerdRuntime
 
 CTR_AT_ONCE = 2
 COMMAND = ("sleep", "3600")

@@ -17,12 +17,12 @@ from typing import Final, NamedTuple
 
 from bench.crowd import IMAGE, POD_RANGE, Crowd, bystander, count_lost_nodes, crowd_of, scaled
 from bench.harness import CLOCK, Figure, at_most, cpu_s, rss_mb, running_lab
-from control.controllers.nodes.nodelifecycle import LEASE_S
-from control.sessions.lease import lease_for
-from lab import hosts
-from lab.topology import Topology
 from steersman.client import AsyncClient
 from steersman.types import Pod
+from steersman_control.controllers.nodes.nodelifecycle import LEASE_S
+from steersman_control.sessions.lease import lease_for
+from steersman_lab import hosts
+from steersman_lab.topology import Topology
 
 SIZES: Final = "1x100x1000,1x100x10000,1x1000x10000,3x5000x150000"
 CONCURRENT_CONNECTS: Final = 250  # nodes that connect at the same time

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from bench.harness import CLOCK, cpu_s, rss_mb
-from control.ca import files
+from steersman_control.ca import files
 
 CONNECTIONS = 16
 START_S = 30.0
@@ -237,7 +237,7 @@ async def member_and_floor() -> AsyncIterator[tuple[Server, Server]]:
         raft, grpc, rest, join, floor = _free_ports(5)
         member_argv = [
             sys.executable,
-            *("-m", "control.main"),
+            *("-m", "steersman_control.main"),
             "run",
             *("--name", "bench-1"),
             *("--data-dir", str(folder / "data")),

@@ -11,11 +11,11 @@ import msgspec
 
 from bench.harness import CLOCK, Figure, at_most
 from bench.inprocess import ENTROPY, STATUS, control_plane
-from control.sessions.heartbeats import Heartbeats
-from control.sessions.service import SessionService
-from control.sessions.settings import SessionSettings
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
+from steersman_control.sessions.heartbeats import Heartbeats
+from steersman_control.sessions.service import SessionService
+from steersman_control.sessions.settings import SessionSettings
 
 SIZES: Final = 100, 1_000
 LIMIT_MS: Final = 5.0  # CPU time per node

@@ -14,11 +14,11 @@ from bench.harness import CLOCK, Figure, at_most, on_host, running_lab
 from bench.peers.images import large_image
 from bench.runtime import running_registry
 from bench.slowlink import slow_link
-from lab import images
-from lab.topology import Topology
-from net.kernel.netns import NamespaceThread
 from steersman.client import AsyncClient
 from steersman.types import DaemonSet
+from steersman_lab import images
+from steersman_lab.topology import Topology
+from steersman_net.kernel.netns import NamespaceThread
 
 NODES = 5
 IMAGE_MB = 200

@@ -28,7 +28,7 @@ from bench.peers.host import ADDRESS, BenchError, Host, booted, run
 from bench.peers.main import prepare_environment
 from bench.peers.systems.kubernetes_api import deployment, service
 from bench.peers.systems.ours import Steersman
-from node.metrics.cgroups import keyed
+from steersman_node.metrics.cgroups import keyed
 
 REPLICAS: Final = 5
 ROLLOUT_PERIOD_S: Final = 10.0

@@ -68,7 +68,7 @@ def _running_member(checkout: Path, pki: Path, command: Sequence[str]) -> Iterat
     port = apiserver.free_port()
     grpc_port = apiserver.free_port()
     with apiserver.running(
-        *(command or (str(checkout / ".venv/bin/python"), "-m", "control.main", "run")),
+        *(command or (str(checkout / ".venv/bin/python"), "-m", "steersman_control.main", "run")),
         "--name=apiserver",
         f"--data-dir={pki}/data",
         f"--pki-dir={pki}",

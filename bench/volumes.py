@@ -12,12 +12,12 @@ from statistics import median
 from typing import Final
 
 from bench.harness import CLOCK, Figure
-from node.host import mounts
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.records import provisioned
-from node.volumes.trash import erasure
-from node.volumes.upkeep import preparation
 from steersman_common.volumes.local import RESERVED, SIZE
+from steersman_node.host import mounts
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.trash import erasure
+from steersman_node.volumes.upkeep import preparation
 
 ROUNDS: Final = 15  # the rounds alternate, because a shared disk's speed changes within seconds
 CHUNK: Final = 1 << 20

@@ -12,10 +12,10 @@ from typing import Any
 
 from bench.harness import CLOCK, Figure, at_most, running_lab
 from bench.inprocess import control_plane
-from lab.topology import Topology
 from steersman.client import AsyncClient
 from steersman.clock import rfc3339
 from steersman.types import Deployment, Pod
+from steersman_lab.topology import Topology
 
 IMAGE = "registry.lab/library/busybox:latest"
 ROUNDS = 3

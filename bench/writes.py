@@ -22,11 +22,11 @@ import grpc.aio
 
 from bench.clusters import member_for
 from bench.harness import CLOCK, Figure, at_most, running_lab
-from control.ca import files
-from lab.balancer import enter_network
-from lab.topology import GRPC_PORT, Topology
 from steersman.client import AsyncClient
 from steersman.transport import GrpcTransport, credentials
+from steersman_control.ca import files
+from steersman_lab.balancer import enter_network
+from steersman_lab.topology import GRPC_PORT, Topology
 
 CLIENTS = (1, 16, 64)
 SECONDS = 5.0

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import importlib.resources
 import runpy
 from pathlib import Path
 from typing import Any
-from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
@@ -18,17 +16,6 @@ def is_needed(file: Path) -> bool:
     if file.name == "xterm.js":  # the dashboard's terminal: simulated pods have no shell
         return False
     return file.is_file() and file.suffix not in (".pyc", ".pyi")
-
-
-def pack_time_zones(target: Path) -> None:
-    """Write the package tzdata as an importable archive. Its 600 small files would take six times the disk space."""
-    package = Path(str(importlib.resources.files("tzdata")))
-    target.parent.mkdir(exist_ok=True)
-    with ZipFile(target, "w") as archive:
-        for file in sorted(package.rglob("*")):
-            if file.is_file() and file.suffix != ".pyc":
-                entry = ZipInfo(file.relative_to(package.parent).as_posix())  # without a time, so builds are equal
-                archive.writestr(entry, file.read_bytes(), ZIP_DEFLATED)
 
 
 class LightBuildHook(BuildHookInterface[Any]):
@@ -43,8 +30,5 @@ class LightBuildHook(BuildHookInterface[Any]):
         sdk = runpy.run_path(str(root / "sdk" / "generate.py"))
         sdk["generate_sdk"](root, root / "sdk")
         sdk["generate_control"](root)
-        for file in filter(is_needed, sorted((root / "control").rglob("*"))):
-            build_data["force_include"][str(file)] = f"steersman_servers/{file.relative_to(root).as_posix()}"
-        time_zones = root / "light" / "build" / "tzdata.zip"
-        pack_time_zones(time_zones)
-        build_data["force_include"][str(time_zones)] = "steersman_servers/tzdata.zip"
+        for file in filter(is_needed, sorted((root / "control/steersman_control").rglob("*"))):
+            build_data["force_include"][str(file)] = file.relative_to(root / "control").as_posix()

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import runpy
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+DASHBOARDS = "steersman_monitoring.grafana.dashboards"
 
 
 class GeneratedBuildHook(BuildHookInterface[Any]):
@@ -18,12 +21,7 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
         sdk = runpy.run_path(str(root / "sdk" / "generate.py"))
         sdk["generate_sdk"](root, root / "sdk")
         sdk["generate_control"](root)
-        sdk["generate"](root / "proto", "node/**/*.proto", root)
-        sys.path.insert(0, str(root))  # the dashboards' modules import each other
-        dashboards = runpy.run_path(str(root / "monitoring" / "grafana" / "dashboards.py"))
-        for name, text in dashboards["files"]().items():
-            sdk["write_if_changed"](dashboards["DIRECTORY"] / name, text.encode())
+        sdk["generate"](root / "proto", "steersman_node/**/*.proto", root / "node")
+        subprocess.run([sys.executable, "-B", "-m", DASHBOARDS], cwd=root / "monitoring", check=True)
         if self.target_name == "wheel":
-            build_data["force_include"]["lab/steersman_root.pth"] = "steersman_root.pth"
-        if self.target_name == "wheel" and version == "standard":  # an editable installation imports it in place
-            build_data["force_include"]["steersman_servers.py"] = "steersman_servers/__init__.py"
+            build_data["force_include"]["lab/steersman_lab/steersman_root.pth"] = "steersman_root.pth"

@@ -29,15 +29,15 @@ VENV: Final = ROOT / ".venv"
 PYTHON: Final = VENV / "bin" / "python"
 STAMP: Final = VENV / ".stamp"
 HALF_MADE: Final = VENV / ".half-made"  # left by a run that was killed
-LOCK_FILE: Final = "installer/requirements.lock"
+LOCK_FILE: Final = "installer/steersman_installer/requirements.lock"
 INPUTS: Final = (
     LOCK_FILE,
     "pyproject.toml",
     "sdk/pyproject.toml",
     "sdk/steersman/version.py",
     "scripts/generate.py",
-    "control/api/pythonpolicies/definition.py",
-    "control/ingress/gateway/definitions.py",
+    "control/steersman_control/api/pythonpolicies/definition.py",
+    "control/steersman_control/ingress/gateway/definitions.py",
     "sdk/generate.py",
     "sdk/generate_models.py",
     "scripts/setup_venv.py",
@@ -52,9 +52,9 @@ UV_SETTINGS: Final = {  # pip's setting -> the variable that uv reads
 }
 # Importing these compiles the parts of the libraries that are used, which is a fraction of what is installed.
 PROGRAMS: Final = (
-    "control.main, control.member.member",
-    "node.main, node.agent.agent, net.dns.process",
-    "lab.commands, steersman_cli.main, steersman_cli.outline.tree, steersman_cli.framework.progress",
+    "steersman_control.main, steersman_control.member.member",
+    "steersman_node.main, steersman_node.agent.agent, steersman_net.dns.process",
+    "steersman_lab.commands, steersman_cli.main, steersman_cli.outline.tree, steersman_cli.framework.progress",
 )
 SOURCES: Final = (
     "sdk/steersman",
@@ -77,7 +77,7 @@ def say(message: str) -> None:
 def fingerprint() -> str:
     """A digest of the files that decide what is installed."""
     paths = [ROOT / name for name in INPUTS]
-    for pattern in ("proto/**/*.proto", "monitoring/grafana/**/*.py"):
+    for pattern in ("proto/**/*.proto", "monitoring/steersman_monitoring/grafana/**/*.py"):
         paths += sorted(ROOT.glob(pattern))
     return hashlib.sha256(b"".join(path.read_bytes() for path in paths) + bytes(ROOT)).hexdigest()[:16]
 
@@ -162,8 +162,6 @@ def install(extras: list[str]) -> None:
     generator = [requirement for requirement in declared if requirement.startswith("grpcio-tools")]
     build_requirements = [*(requirement for requirement in declared if requirement not in generator), "editables"]
     pip = pip_command()
-    if any(site_packages().glob("steersman_server-*")):  # an older checkout had the servers in their own distribution
-        subprocess.run([*pip, "-qq", "uninstall", "--yes", "steersman-server"], check=True)
     if not install_with_uv(pip, build_requirements, generator, extras):
         pip_install = [*pip, "install", "--quiet", "--no-warn-script-location"]
         subprocess.run([*pip_install, "--ignore-installed", "pip"], check=True)
@@ -192,7 +190,7 @@ def main(kind: str) -> None:
     os.chdir(ROOT)
     os.environ["PIP_DISABLE_PIP_VERSION_CHECK"] = "1"
     digest = fingerprint()
-    has_dashboards = (ROOT / "monitoring/grafana/dashboards").is_dir()  # Git deletes them when it leaves version 0.3
+    has_dashboards = (ROOT / "monitoring/grafana/dashboards").is_dir()  # `git clean` may have deleted them
     if has_dashboards and is_usable() and STAMP.exists() and STAMP.read_text() in (f"{digest}-{kind}", f"{digest}-dev"):
         if runs_this_clone():
             compile_bytecode(libraries=False)  # `git pull` may have changed our sources

@@ -39,8 +39,13 @@ def schemas() -> bytes:
 
 def built_in_crds(root: Path) -> list[dict[str, Any]]:
     """Return the CustomResourceDefinitions that every cluster has."""
-    gateway_api = runpy.run_path(str(root / "control/ingress/gateway/definitions.py"))["definitions"]()
-    return [*gateway_api, runpy.run_path(str(root / "control/api/pythonpolicies/definition.py"))["definition"]()]
+    gateway_api = runpy.run_path(str(root / "control/steersman_control/ingress/gateway/definitions.py"))[
+        "definitions"
+    ]()
+    return [
+        *gateway_api,
+        runpy.run_path(str(root / "control/steersman_control/api/pythonpolicies/definition.py"))["definition"](),
+    ]
 
 
 def generate_sdk(root: Path, sdk: Path) -> None:
@@ -57,8 +62,8 @@ def generate_sdk(root: Path, sdk: Path) -> None:
 
 def generate_control(root: Path) -> None:
     """Write the control plane's stubs and its copy of the schemas, for the installations that include it."""
-    generate(root / "proto", "control/**/*.proto", root)
-    write_if_changed(root / "control" / "registry" / "schemas.json.gz", gzip.compress(schemas(), mtime=0))
+    generate(root / "proto", "steersman_control/**/*.proto", root / "control")
+    write_if_changed(root / "control/steersman_control/registry/schemas.json.gz", gzip.compress(schemas(), mtime=0))
 
 
 def generate(include: Path, pattern: str, out: Path) -> None:

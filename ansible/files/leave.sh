@@ -1,1 +1,1 @@
-../../installer/files/leave.sh
+../../installer/steersman_installer/files/leave.sh

@@ -1,4 +1,4 @@
-"""Run one step of Steersman's installer, which is part of the release on the host (`installer/steps.py`)."""
+"""Run one step of Steersman's installer, which is part of the release on the host (`installer/steersman_installer/steps.py`)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ module: steersman_step
 short_description: Run one step of Steersman's installer
 options:
   step:
-    description: The name of a function in C(installer/steps.py).
+    description: The name of a function in C(installer/steersman_installer/steps.py).
     type: str
     required: true
   host:
@@ -33,9 +33,7 @@ changes:
   returned: always
 """
 # Imported objects live until exit. Scanning them for garbage would take a quarter of a short step's time.
-PROGRAM = (
-    "import gc; gc.disable(); from steersman_servers import installer_step; gc.freeze(); gc.enable(); installer_step()"
-)
+PROGRAM = "import gc; gc.disable(); from steersman_installer.steps import main; gc.freeze(); gc.enable(); main()"
 
 
 def main() -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
-from lab.drill.applications import BUSYBOX
 from steersman.document import Document
+from steersman_lab.drill.applications import BUSYBOX
 
 OBJECTS_PER_APPLICATION: Final = 5
 FILE_BYTES: Final = 50_000

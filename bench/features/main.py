@@ -21,9 +21,9 @@ from bench.features.rows import ROWS
 from bench.features.systems import Systems
 from bench.features.trial import GROWTH, Row, Trial
 from bench.harness import CLOCK, noise_gauge, running_lab
-from lab import cluster
-from lab.topology import LabError
 from steersman.errors import ApiError
+from steersman_lab import cluster
+from steersman_lab.topology import LabError
 
 FAILURES: Final = (
     RowError,

@@ -11,11 +11,11 @@ from typing import Final
 
 from bench.features.programs import Program, RowError
 from bench.harness import STEER, tree_cpu_s
-from lab import cgroups, cluster, images
-from lab.drill.applications import BUSYBOX
-from lab.topology import Topology
 from steersman import Client, config
 from steersman_cli.compose.loading import _program
+from steersman_lab import cgroups, cluster, images
+from steersman_lab.drill.applications import BUSYBOX
+from steersman_lab.topology import Topology
 from tests.e2e.dockerengine import engine
 
 PEER_PROGRAMS: Final = Path(__file__).parents[2] / ".tools/peers/bin"

@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
 from bench.harness import CLOCK
-from lab import cgroups
-from net.kernel import netns
+from steersman_lab import cgroups
+from steersman_net.kernel import netns
 
 T = TypeVar("T")
 

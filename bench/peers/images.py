@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from bench.peers.host import Host, run
-from lab import images
-from lab.images import File
+from steersman_lab import images
+from steersman_lab.images import File
 
 REGISTRY: Final = "127.0.0.1:5000"  # every system allows plain HTTP on loopback
 SMALL: Final = f"{REGISTRY}/small:1"

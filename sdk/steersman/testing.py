@@ -18,9 +18,9 @@ Both need the light or the full installation of Steersman: run `pip install ./li
 from __future__ import annotations
 
 import asyncio
+import importlib
 import json
 import subprocess
-import sys
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -28,8 +28,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from steersman import controller
+from steersman._children import module_command as _module_command
 from steersman._client.thread import shared_thread
-from steersman._testing import servers as _servers
 from steersman._testing.cluster import Cluster as Cluster  # noqa: PLC0414 - exported
 from steersman._testing.cluster import NotSimulatedError as NotSimulatedError  # noqa: PLC0414
 from steersman._testing.cluster import existing_cluster as existing_cluster  # noqa: PLC0414
@@ -126,14 +126,15 @@ def simulated_cluster(
     Raises:
         RuntimeError: the servers are not installed.
     """
-    servers = _require_servers()
+    _require_servers()
     caller = {"user": "test", "groups": ["system:masters"]}
     settings = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes, "trusted_policies": True}
     start = json.dumps(settings).encode()
     if controllers := tuple(controllers):
-        running = _in_this_process(_servers.embedded_simulation(servers)(start), controllers)
+        embedded = importlib.import_module("steersman_control.simulation.embedded")
+        running = _in_this_process(embedded.EmbeddedSimulation(start), controllers)
     else:
-        running = _in_subprocess([sys.executable, servers, "simulation"], start)
+        running = _in_subprocess(_module_command("steersman_control.simulation.process"), start)
     with running as cluster:
         for file in policies:
             _apply(cluster, Path(file))

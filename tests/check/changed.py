@@ -20,7 +20,12 @@ from tests.check.steps import DOCUMENT_TESTS
 from tests.check.testmap import TESTS
 from tests.support.manual import DEPLOY_GUIDE, FIRST_HOUR
 
-EVERYTHING: Final = ("pyproject.toml", "installer/requirements.lock", "tests/conftest.py", "tests/groups.py")
+EVERYTHING: Final = (
+    "pyproject.toml",
+    "installer/steersman_installer/requirements.lock",
+    "tests/conftest.py",
+    "tests/groups.py",
+)
 MANUAL: Final = "tests/e2e/clients/test_manual.py::test_the_commands_of_a_page_work"
 DEPLOY_GUIDE_TEST: Final = "tests/provisioning/test_deploy_guide.py"
 FIRST_HOUR_TEST: Final = "tests/e2e/clients/test_readme.py"

@@ -2,8 +2,8 @@
 
 import-linter reads only `import` statements. These types first add an import for each of the following:
 
-- a module's name in quotes, as in `import_module("node.envoy.serving")`, or its package at the start of an f-string;
-- an entry of `steersman_servers.py`, whether it is imported or started as a child process;
+- a module's name in quotes, as in `module_command` and `import_module("steersman_node.envoy.serving")`, or its package
+  at the start of an f-string;
 - a group of entry points in pyproject.toml.
 """
 
@@ -18,13 +18,9 @@ from importlinter import ContractCheck
 from importlinter.contracts.forbidden import ForbiddenContract
 from importlinter.contracts.layers import LayersContract
 
-from steersman_servers import ENTRIES
 from tests.unit.source.modules import ROOT, sources
 
 QUOTED_MODULE = re.compile(r'(?<!getLogger\()"(\w+(?:\.\w+)+)(?:"|:\w+"|\.\{)')
-USES_SERVERS = re.compile(r"steersman_servers|require_servers")
-# An attribute, the argument of `command`, or a quoted word with a hyphen. Other words, such as "lab", are too common.
-ENTRY = re.compile(r'(?:\)\.(?!command\b)|servers\.(?!command\b)|command\(\s*"|"(?=[a-z]+-))([a-z_-]+)')
 PLUGIN_GROUP = re.compile(r'(?:group|extensions)="(steersman\.[\w.]+)"')
 
 
@@ -38,14 +34,10 @@ class StringImport(NamedTuple):
         return self.importer.partition(".")[0] == self.imported.partition(".")[0]
 
 
-def _module_of(entry: str) -> str:
-    return ENTRIES[entry].partition(":")[0]
-
-
 @cache
 def _plugins(group: str) -> list[str]:
     points = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"][group]
-    return [_module_of(target.partition(":")[2]) for target in points.values()]
+    return [target.partition(":")[0] for target in points.values()]
 
 
 def named_modules(text: str) -> Iterator[tuple[str, int]]:
@@ -55,10 +47,6 @@ def named_modules(text: str) -> Iterator[tuple[str, int]]:
     for match in PLUGIN_GROUP.finditer(text):
         for module in _plugins(match[1]):
             yield module, match.start()
-    if USES_SERVERS.search(text):
-        for match in ENTRY.finditer(text):
-            if (entry := match[1].replace("-", "_")) in ENTRIES:
-                yield _module_of(entry), match.start()
 
 
 @cache

@@ -13,7 +13,10 @@ from pathlib import Path
 from tests.check.parts import ROOT, source_files
 
 SHEBANG = re.compile(rb"#!.*\b(ba|da)?sh\b")
-NOT_OURS = ("control/ui/vendor/", "tests/e2e/images/dockerfiles/")  # libraries, and sample files that are not programs
+NOT_OURS = (
+    "control/steersman_control/ui/vendor/",
+    "tests/e2e/images/dockerfiles/",
+)  # libraries, and sample files that are not programs
 # Deno knows only the globals that it shares with browsers, and has no setting for more.
 BROWSER_GLOBALS = ("document", "history", "innerHeight", "innerWidth", "ResizeObserver")
 

@@ -28,7 +28,7 @@ from typing import Any
 
 import coverage
 
-from lab.restrictions import BACKUP_DIRECTORY
+from steersman_lab.restrictions import BACKUP_DIRECTORY
 from tests.check.parts import ROOT, source_files
 
 SIZE = 1 << 20  # bytes, one for each statement

@@ -11,9 +11,9 @@ REMEDY = "keep its name and meaning, and make new parameters optional"
 
 
 def entries() -> dict[str, Any]:
-    from control.main import main as control
-    from node.main import main as node
     from steersman_cli.main import steer
+    from steersman_control.main import main as control
+    from steersman_node.main import main as node
 
     programs = {"steer": steer, "steer-control": control, "steer-node": node}
     return {key: facts for name, program in programs.items() for key, facts in _command(program, name)}

@@ -17,9 +17,9 @@ from tests.compatibility import protocol
 REMEDY = "give a new field a new number, and mark the number of a deleted field `reserved`"
 MODULES = (
     protocol.BETWEEN_MEMBERS_AND_AGENTS,
-    "control.api.forwarding_pb2",
-    "control.raft.transport_pb2",
-    "control.sessions.relay_pb2",
+    "steersman_control.api.forwarding_pb2",
+    "steersman_control.raft.transport_pb2",
+    "steersman_control.sessions.relay_pb2",
 )
 RESERVED = "reserved"
 

@@ -19,10 +19,10 @@ from typing import Final
 
 import msgspec
 
-from lab.topology import STATE_ROOT
-from node.volumes.transfer.changes import RECENT_S
 from steersman.document import Document
 from steersman_common.cluster import versions
+from steersman_lab.topology import STATE_ROOT
+from steersman_node.volumes.transfer.changes import RECENT_S
 from tests.compatibility import released_data as samples
 from tests.compatibility.released_data import Contents, Facts
 from tests.support.patience import wait_until

@@ -19,9 +19,9 @@ from typing import Final
 
 import msgspec
 
-from lab.drill.applications import BUSYBOX
 from steersman.document import Document
 from steersman_common.wellknown import HOSTNAME
+from steersman_lab.drill.applications import BUSYBOX
 
 DIRECTORY: Final = Path(__file__).parent / "stored/releases"
 PASSWORD: Final = "only a test"  # of the repositories

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from control.api.authentication.methods import CONFIGURATION_PATH, JWKS_PATH
-from control.api.rest.discovery import Discovery
-from control.api.rest.ui import ROOT
-from control.insight.targets import ROLES
-from control.member.servers import STATE_PATH, TARGETS_PATH
-from control.registry import REGISTRY
+from steersman_control.api.authentication.methods import CONFIGURATION_PATH, JWKS_PATH
+from steersman_control.api.rest.discovery import Discovery
+from steersman_control.api.rest.ui import ROOT
+from steersman_control.insight.targets import ROLES
+from steersman_control.member.servers import STATE_PATH, TARGETS_PATH
+from steersman_control.registry import REGISTRY
 
 REMEDY = (
     "serve the old version or path on; a kind that moves stays readable under its old version, "

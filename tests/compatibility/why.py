@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from control.insight.health import Reason, State
 from steersman.answers import Answer, ProblemRecords
+from steersman_control.insight.health import Reason, State
 from tests.reference.causes import declarations
 
 REMEDY = "keep its name and meaning"
@@ -30,7 +30,9 @@ def _ignorable_rules() -> list[str]:
     """Return the rules that the manual offers for the annotation, and that an examiner names."""
     manual = (ROOT / "docs/reference/diagnostics.md").read_text()
     section = manual.partition("## Rules of steer why")[2].partition("\n## ")[0]
-    examiners = "".join(path.read_text() for path in (ROOT / "control/insight/why/observe").rglob("*.py"))
+    examiners = "".join(
+        path.read_text() for path in (ROOT / "control/steersman_control/insight/why/observe").rglob("*.py")
+    )
     return [rule for rule in re.findall(r"`([a-z-]+)`", section) if f'"{rule}"' in examiners]
 
 

@@ -9,8 +9,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from control.ranges.dualstack import Ipv6Ranges
 from steersman_common.network.ipfamilies import IPV6_SERVICE_RANGE, family_of
+from steersman_control.ranges.dualstack import Ipv6Ranges
 from tests.differential.servers import SERVICE_CIDR, apiserver_beside, enter_closed_network
 from tests.integration.conformance.conftest import MERGE
 from tests.integration.served import Answer, InProcessCluster, Rest

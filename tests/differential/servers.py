@@ -15,8 +15,8 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from control.ca import files
 from steersman.clock import SystemClock
+from steersman_control.ca import files
 from tests.check.runs import ENDS_WITH_PARENT
 from tests.differential.engine.client import Cluster
 from tests.integration.processes import MemberProcess

@@ -1,4 +1,4 @@
-"""The faults of hosts that generated tests inject, beyond those of `lab.faults`.
+"""The faults of hosts that generated tests inject, beyond those of `steersman_lab.faults`.
 
 Packets are dropped in the switch, between the hosts' ports. A cut therefore outlasts a reboot, two cuts end
 independently, and the switch itself still reaches every host, which a test's observers rely on.
@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from lab import faults, hosts, network
-from lab.topology import Host, Topology
-from node.volumes import layouts
+from steersman_lab import faults, hosts, network
+from steersman_lab.topology import Host, Topology
+from steersman_node.volumes import layouts
 
 DISK_BYTES: Final = 4 << 30  # sparse
 # It thaws when its input closes, and so also when the test is killed.

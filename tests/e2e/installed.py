@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab import registry_images
-from lab.topology import Topology
 from steersman import Client, config
+from steersman_lab import registry_images
+from steersman_lab.topology import Topology
 from tests.e2e.raised import GUEST, Lab, eventually
 from tests.vm.guest import HOSTNAME, USER, Guest
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import cgroups, network
+from steersman_lab import cgroups, network
 from tests.e2e.raised import Lab, eventually, own_topology
 
 STORE = os.environ.get("STEERSMAN_E2E_STORE", "embedded")  # of labs that may have either

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from lab.images import File, busybox_files, shared_libraries
+from steersman_lab.images import File, busybox_files, shared_libraries
 
 UNUSED: Final = {"test", "idlelib", "tkinter", "lib2to3", "ensurepip", "pydoc_data", "site-packages", "contrib"}
 

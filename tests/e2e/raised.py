@@ -15,13 +15,13 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.request import Request, urlopen
 
-from lab import cgroups, faults, hosts
-from lab.drill.applications import BUSYBOX, FRONTEND, deployment, pod, service
-from lab.drill.requests import uptime, visitor
-from lab.topology import GRPC_PORT, Topology
 from steersman import ApiError, Client
 from steersman.document import Document
 from steersman.types import KubeObject, Node, Pod
+from steersman_lab import cgroups, faults, hosts
+from steersman_lab.drill.applications import BUSYBOX, FRONTEND, deployment, pod, service
+from steersman_lab.drill.requests import uptime, visitor
+from steersman_lab.topology import GRPC_PORT, Topology
 from tests.support.claims import Claim, clear_abandoned, own_name
 from tests.support.copies import quick_steer
 from tests.support.patience import PATIENCE_S, Backoff

@@ -10,12 +10,12 @@ from pathlib import Path
 from unittest.mock import Mock
 from uuid import uuid4
 
-from lab.drill.applications import BUSYBOX, stateful_set
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_common.volumes import local
 from steersman_common.volumes.lineage import LINEAGE, PREDECESSORS
 from steersman_common.volumes.listing import Volume
+from steersman_lab.drill.applications import BUSYBOX, stateful_set
 from steersman_storage.volumes import transfer
 from steersman_storage.volumes.listing import list_volumes
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES

@@ -4,11 +4,11 @@ import gc
 
 import uvloop  # noqa: F401
 
-import control.api.scheduling
-import control.main
-import control.member.leader
-import control.member.member  # noqa: F401
-from control.controllers import manager
+import steersman_control.api.scheduling
+import steersman_control.main
+import steersman_control.member.leader
+import steersman_control.member.member  # noqa: F401
+from steersman_control.controllers import manager
 
 manager.load()
 gc.freeze()  # a collection in a copy would touch, and so copy, every page

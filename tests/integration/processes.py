@@ -24,8 +24,8 @@ _PREPARED.set_forkserver_preload([__name__, "tests.integration.preloaded"])
 
 def _run(argv: list[str], stdout: str, stderr: str, prepare: Callable[[], None] | None = None, **raft: int) -> None:
     """Be `steer-control`."""
-    from control.main import main
-    from control.member import storage
+    from steersman_control.main import main
+    from steersman_control.member import storage
 
     if prepare is not None:
         prepare()

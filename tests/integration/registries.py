@@ -17,10 +17,10 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import parse_qs, urlsplit
 
-from control.ca.certificates import CertificateAuthority
-from lab import images
-from lab.images import Blob, BuiltImage
 from steersman.clock import SystemClock
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_lab import images
+from steersman_lab.images import Blob, BuiltImage
 from tests.support.patience import wait_until
 from tests.support.ports import free_ports
 

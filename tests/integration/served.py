@@ -12,10 +12,10 @@ from typing import Any, Self
 
 import aiohttp
 
-from control.ca import files
-from control.config.member import MemberConfig
-from control.member.member import Member
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.ca import files
+from steersman_control.config.member import MemberConfig
+from steersman_control.member.member import Member
 from tests.support.kubeconfig import write_kubeconfig
 from tests.support.patience import PATIENCE_S, Backoff
 from tests.support.ports import free_ports

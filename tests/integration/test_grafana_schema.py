@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from monitoring.images import GRAFANA_IMAGE, tag
+from steersman_monitoring.images import GRAFANA_IMAGE, tag
 from tests.check.parts import ROOT
 
 pytestmark = pytest.mark.suite("grafana")

@@ -9,12 +9,12 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from control.ca import files, service_account_keys
-from control.ca.certificates import CertificateError
-from control.ca.files import PkiFolder
-from control.ca.rotation import rotate
-from control.member.certificate import ensure_valid
 from steersman.clock import SystemClock
+from steersman_control.ca import files, service_account_keys
+from steersman_control.ca.certificates import CertificateError
+from steersman_control.ca.files import PkiFolder
+from steersman_control.ca.rotation import rotate
+from steersman_control.member.certificate import ensure_valid
 from tests.interruptions import Scenario, interrupt_each_step
 
 CLOCK = SystemClock()

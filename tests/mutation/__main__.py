@@ -11,7 +11,7 @@ Code outside functions is not mutated.
 Add a test for each survivor, unless it changes only a log text or a cache size, for example. No tool can tell these
 apart, so there is no list of exceptions. As root, this tries your new tests on one file:
 
-    python -m tests.mutation control/scheduler/queue.py --size 50
+    python -m tests.mutation control/steersman_control/scheduler/queue.py --size 50
 """
 
 from __future__ import annotations

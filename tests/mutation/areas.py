@@ -26,11 +26,15 @@ _UNIT = "tests/unit/control"
 _RAFT = ("barriers", "core", "log", "membership", "node", "proposals", "quorum", "reads", "snapshots", "tracker", "wal")
 
 AREAS: Final = (
-    Area("authorization", ("control/api/authorization/*.py",), (f"{_UNIT}/api/authorization",)),
-    Area("admission", ("control/admission/**/*.py",), (f"{_UNIT}/admission",)),
+    Area("authorization", ("control/steersman_control/api/authorization/*.py",), (f"{_UNIT}/api/authorization",)),
+    Area("admission", ("control/steersman_control/admission/**/*.py",), (f"{_UNIT}/admission",)),
     Area(
         "field ownership",
-        ("control/registry/managedfields/*.py", "control/api/writes/apply.py", "control/api/writes/managed_fields.py"),
+        (
+            "control/steersman_control/registry/managedfields/*.py",
+            "control/steersman_control/api/writes/apply.py",
+            "control/steersman_control/api/writes/managed_fields.py",
+        ),
         (f"{_UNIT}/registry/managedfields", f"{_UNIT}/api/writes"),
     ),
     Area(
@@ -40,11 +44,11 @@ AREAS: Final = (
             "common/steersman_common/volumes/trash.py",
             "common/steersman_common/volumes/copies.py",
             "common/steersman_common/volumes/data.py",
-            "control/controllers/storage/reclaiming.py",
-            "control/controllers/storage/trash.py",
-            "node/volumes/records/lineage.py",
-            "node/volumes/records/replaced.py",
-            "node/volumes/*/trash*.py",
+            "control/steersman_control/controllers/storage/reclaiming.py",
+            "control/steersman_control/controllers/storage/trash.py",
+            "node/steersman_node/volumes/records/lineage.py",
+            "node/steersman_node/volumes/records/replaced.py",
+            "node/steersman_node/volumes/*/trash*.py",
         ),
         (
             "tests/unit/common/volumes/test_lineage.py",
@@ -54,9 +58,15 @@ AREAS: Final = (
             "tests/unit/node/volumes",
         ),
     ),
-    Area("Raft", tuple(f"control/raft/{name}.py" for name in _RAFT), (f"{_UNIT}/raft",)),  # without its transport
-    Area("scheduler", ("control/scheduler/**/*.py",), (f"{_UNIT}/scheduler",)),
-    Area("workload controllers", ("control/controllers/workloads/*.py",), (f"{_UNIT}/controllers/workloads",)),
+    Area(
+        "Raft", tuple(f"control/steersman_control/raft/{name}.py" for name in _RAFT), (f"{_UNIT}/raft",)
+    ),  # without its transport
+    Area("scheduler", ("control/steersman_control/scheduler/**/*.py",), (f"{_UNIT}/scheduler",)),
+    Area(
+        "workload controllers",
+        ("control/steersman_control/controllers/workloads/*.py",),
+        (f"{_UNIT}/controllers/workloads",),
+    ),
 )
 
 # A test here must run the code in its own process, because no other process has the mutant.

@@ -24,8 +24,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from node.host import mounts
 from steersman_common.volumes.mountpoints import unescaped
+from steersman_node.host import mounts
 
 POLL_S: Final = 0.25
 IDLE_LIMIT_S: Final = 20.0  # between two messages of a job

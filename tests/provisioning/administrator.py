@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 
 import pytest
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.provisioning.commands import STEER, everywhere
 from tests.provisioning.plays import COMMAND_S, Site
 from tests.support.manual import Block

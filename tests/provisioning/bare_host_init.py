@@ -1,6 +1,6 @@
 """Boots a bare host, as a boot loader and an initial RAM disk boot a real machine.
 
-A lab host (`lab.host_init`) runs only what the lab starts on it. A *bare* one boots Debian's own systemd instead, so
+A lab host (`steersman_lab.host_init`) runs only what the lab starts on it. A *bare* one boots Debian's own systemd instead, so
 that it can be provisioned as real machines are: by SSH, with packages, users and units. Its disk is this machine's own
 root file system, seen through a layer that keeps what the host writes; private directories (homes,
 projects) are empty there.
@@ -26,7 +26,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-from lab.host_init import MS_BIND, MS_NODEV, MS_NOSUID, MS_PRIVATE, MS_REC, mount
+from steersman_lab.host_init import MS_BIND, MS_NODEV, MS_NOSUID, MS_PRIVATE, MS_REC, mount
 
 DEVICES = ("full", "fuse", "kmsg", "null", "random", "tty", "urandom", "zero")
 DROPPED_CAPABILITIES = "-sys_time,-sys_module,-sys_boot"

@@ -1,6 +1,6 @@
 """Empty hosts for testing provisioning: like a lab's hosts, but with only Debian's systemd and an SSH server.
 
-They are on a lab's segment (`lab.topology`), beside its registry, and are set up over SSH: by Ansible, in the
+They are on a lab's segment (`steersman_lab.topology`), beside its registry, and are set up over SSH: by Ansible, in the
 tests of `ansible/`. They boot within two seconds. Packages that this machine lacks (a server for SSH, chrony) are
 installed once into a layer of their own, kept in `LAYERS`; this machine's own packages stay as they are.
 
@@ -28,9 +28,9 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab import cgroups, cluster, hosts, network, registry_images
-from lab.topology import REGISTRY_PORT, Host, LabError, Topology
 from steersman._files import write_atomically
+from steersman_lab import cgroups, cluster, hosts, network, registry_images
+from steersman_lab.topology import REGISTRY_PORT, Host, LabError, Topology
 
 LAYERS = Path("/var/cache/steersman/bare")
 DPKG_LOCK = Path("/var/lib/dpkg/lock-frontend")  # apt's and dpkg's own

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import subprocess
 
-from lab import hosts
-from lab.topology import Host
+from steersman_lab import hosts
+from steersman_lab.topology import Host
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, ROOT, Site
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from lab import cgroups, network
+from steersman_lab import cgroups, network
 from tests.provisioning.administrator import Administrator
 from tests.provisioning.plays import Site, build_release
 from tests.provisioning.shop import Shop

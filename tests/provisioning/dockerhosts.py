@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import shutil
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.e2e.compose.comparison import DOCKER_COMPOSE
 from tests.e2e.dockerengine import BUILDX
 from tests.provisioning.plays import ROOT, Site

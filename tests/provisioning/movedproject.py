@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.compose.exampleimages import stand_ins
 from tests.e2e.raised import eventually

@@ -24,11 +24,11 @@ from typing import Any
 
 import yaml
 
-from installer import hostfacts
-from installer.packing import Release
-from lab.balancer import enter_network
-from lab.registry_images import in_thread
-from lab.topology import Host, Topology
+from steersman_installer import hostfacts
+from steersman_installer.packing import Release
+from steersman_lab.balancer import enter_network
+from steersman_lab.registry_images import in_thread
+from steersman_lab.topology import Host, Topology
 from tests.e2e.raised import eventually
 from tests.provisioning.bare_hosts import BareLab
 from tests.support.claims import own_name

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab import network
-from lab.topology import SEGMENT, Host, Topology
+from steersman_lab import network
+from steersman_lab.topology import SEGMENT, Host, Topology
 from tests.provisioning.bare_hosts import BareLab
 from tests.provisioning.plays import COMMAND_S
 from tests.support.claims import Claim, own_name

@@ -11,10 +11,10 @@ import shlex
 
 import yaml
 
-from lab.drill.applications import BUSYBOX, service, stateful_set
-from lab.topology import Host
 from steersman.document import Document
 from steersman_common.wellknown import HOSTNAME
+from steersman_lab.drill.applications import BUSYBOX, service, stateful_set
+from steersman_lab.topology import Host
 from tests.provisioning.administrator import Administrator
 from tests.provisioning.commands import await_output, give
 from tests.support.manual import runbook

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.provisioning.administrator import Administrator
 from tests.support.manual import runbook
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from lab import network
-from lab.topology import SEGMENT, Host
+from steersman_lab import network
+from steersman_lab.topology import SEGMENT, Host
 from tests.e2e.raised import eventually
 from tests.peers.kubectl.versions import UNPACKED
 from tests.provisioning.commands import STEER, everywhere, fails, give, join

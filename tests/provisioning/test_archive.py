@@ -17,8 +17,8 @@ from pathlib import Path, PurePosixPath
 import pytest
 import yaml
 
-from installer.packing import Platform
-from lab import hosts
+from steersman_installer.packing import Platform
+from steersman_lab import hosts
 from tests.e2e.hosts.workstation import USER, Workstation, workstation
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, PLAY_S, RECAP, RELEASE, ROOT

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.provisioning.administrator import USER, Administrator
 from tests.provisioning.commands import await_output, give, switch_off, switch_on
 from tests.provisioning.plays import Site

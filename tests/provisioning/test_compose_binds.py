@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from lab import images
+from steersman_lab import images
 from tests.e2e.compose.comparison import write_archive
 from tests.provisioning.commands import STEER, fails, give
 from tests.provisioning.dockerhosts import ELSEWHERE, SLEEP, UP

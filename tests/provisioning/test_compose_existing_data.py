@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.compose.exampleimages import stand_ins
 from tests.provisioning.commands import STEER, await_output, everywhere, fails, give, switch_off, switch_on

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from lab import images
 from steersman_common.pods.compose import COMPOSE_SERVICE
+from steersman_lab import images
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, give, join, steer

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import images
+from steersman_lab import images
 from tests.e2e.advice import advised
 from tests.e2e.compose.comparison import write_archive
 from tests.provisioning.commands import STEER, give

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.topology import SWITCH_ADDRESS
+from steersman_lab.topology import SWITCH_ADDRESS
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.compose.exampleimages import EXAMPLE, stand_ins
 from tests.provisioning.commands import STEER, give

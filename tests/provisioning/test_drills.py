@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from lab.commands.drill import FAULTS
+from steersman_lab.commands.drill import FAULTS
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import ROOT, Site, variants
 

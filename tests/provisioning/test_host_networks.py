@@ -14,11 +14,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from lab import network
-from lab.balancer import enter_network
-from lab.registry_images import in_thread
-from lab.topology import Host
 from steersman_common.network.ipfamilies import host_port
+from steersman_lab import network
+from steersman_lab.balancer import enter_network
+from steersman_lab.registry_images import in_thread
+from steersman_lab.topology import Host
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import AWAIT_NETWORKD, STEER, WITHOUT_UDEV, everywhere, give, join, steer
 from tests.provisioning.plays import RELEASE, ROOT, Site, variants
@@ -211,7 +211,7 @@ def test_pods_are_connected_again_after_the_uplink_was_down(site: Site, pods: li
 @ipv6_in_soak
 def test_an_upgrade_removes_the_clock_timer_and_configures_the_network_manager(site: Site, pods: list[str]) -> None:
     host = everywhere(site)[0]
-    for unit in (ROOT / "installer/files").glob("steersman-clock.*"):
+    for unit in (ROOT / "installer/steersman_installer/files").glob("steersman-clock.*"):
         site.on(host, f"cp {give(site, host, unit.name, unit.read_bytes())} /etc/systemd/system")
     site.on(
         host, f"systemctl enable steersman-clock.timer; rm {FILES}; systemctl restart NetworkManager; nm-online -sq"

@@ -17,10 +17,10 @@ from typing import Any
 
 import pytest
 
-from control.ca.certificates import CertificateAuthority
-from lab import faults
-from lab.topology import SEGMENT, SWITCH_ADDRESS, Host
 from steersman.clock import SystemClock
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_lab import faults
+from steersman_lab.topology import SEGMENT, SWITCH_ADDRESS, Host
 from tests.e2e.raised import eventually
 from tests.peers.kubectl.versions import UNPACKED
 from tests.provisioning.commands import STEER, TRACES, everywhere, fails, give, join, steer

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.topology import REGISTRY_PORT
 from steersman_common.network.ipfamilies import family_of, host_port
+from steersman_lab.topology import REGISTRY_PORT
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import AWAIT_NETWORKD, WITHOUT_UDEV, everywhere, give
 from tests.provisioning.plays import ROOT, Site

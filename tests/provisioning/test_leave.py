@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from installer.host import FILES
+from steersman_installer.host import FILES
 from tests.provisioning.plays import Site
 
 pytestmark = [pytest.mark.suite("installations"), pytest.mark.timeout(3600)]

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from control.ca.files import PkiFolder
-from node.controlplane.credentials import certificate_request
 from steersman.clock import SystemClock
+from steersman_control.ca.files import PkiFolder
+from steersman_node.controlplane.credentials import certificate_request
 from tests.provisioning.commands import NODE_PORT, serve_guestbook
 from tests.provisioning.plays import Site, another_release
 from tests.support.patience import PATIENCE_S

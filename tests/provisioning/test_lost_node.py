@@ -10,7 +10,7 @@ import re
 
 import pytest
 
-from lab.drill.applications import pod
+from steersman_lab.drill.applications import pod
 from tests.e2e.raised import eventually
 from tests.provisioning.administrator import Administrator
 from tests.provisioning.commands import await_output, everywhere, fails, switch_off, switch_on

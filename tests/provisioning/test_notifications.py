@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from lab import hosts, registry_images
-from monitoring.alertmanager.configuration import TEST_ALERT
-from monitoring.images import ALERTMANAGER_IMAGE, PROMETHEUS_IMAGE
+from steersman_lab import hosts, registry_images
+from steersman_monitoring.alertmanager.configuration import TEST_ALERT
+from steersman_monitoring.images import ALERTMANAGER_IMAGE, PROMETHEUS_IMAGE
 from tests.e2e.monitored.programs import alertmanager_image, prometheus_image
 from tests.e2e.monitored.receiver import CREDENTIAL, Receiver, receiving
 from tests.e2e.raised import BUSYBOX, eventually
@@ -37,7 +37,9 @@ def receiver(site: Site, tmp_path_factory: pytest.TempPathFactory) -> Iterator[R
     images = {PROMETHEUS_IMAGE: prometheus_image(), ALERTMANAGER_IMAGE: alertmanager_image()}
     samples = [(*name.removeprefix("docker.io/").split(":"), image) for name, image in images.items()]
     registry_images.in_thread(lambda: registry_images.push_all(site.topology, samples)).result()
-    edited = shutil.copytree(ROOT / "monitoring", tmp_path_factory.mktemp("checkout") / "monitoring")
+    edited = shutil.copytree(
+        ROOT / "monitoring/steersman_monitoring", tmp_path_factory.mktemp("checkout") / "monitoring"
+    )
     with (edited / "prometheus/prometheus.yml.j2").open("a") as template:
         template.write(OWN_ALERTING)
     site.inventory["all"]["vars"]["steersman_monitoring"] = str(edited)

@@ -17,9 +17,9 @@ from typing import Any
 import pytest
 import yaml
 
-from lab import hosts
-from lab.drill.applications import deployment, pod, service
-from lab.topology import SEGMENT, Host
+from steersman_lab import hosts
+from steersman_lab.drill.applications import deployment, pod, service
+from steersman_lab.topology import SEGMENT, Host
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, PLAY_S, Site
 from tests.support.manual import runbook

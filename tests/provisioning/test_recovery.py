@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.e2e.compose.comparison import write_images
 from tests.provisioning.administrator import Administrator
 from tests.provisioning.commands import (

@@ -10,8 +10,8 @@ import subprocess
 
 import pytest
 
-from lab import network
-from lab.topology import Host
+from steersman_lab import network
+from steersman_lab.topology import Host
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, WITHOUT_UDEV, everywhere, fails, give, steer
 from tests.provisioning.plays import Site

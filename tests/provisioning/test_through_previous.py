@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import pytest
 
-from installer.upgradecheck.table import NAMES
 from steersman.version import VERSION
 from steersman_common.cluster import versions
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_installer.upgradecheck.table import NAMES
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, Site
 from tests.provisioning.upgrades import ARCHIVE, released

@@ -10,11 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any
 
-from lab.drill.applications import deployment, pod, service
-from lab.topology import Host
 from steersman import ApiError, Client
 from steersman.document import Document
 from steersman.types import Pod
+from steersman_lab.drill.applications import deployment, pod, service
+from steersman_lab.topology import Host
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import WEBSITE, Site
 from tests.support.patience import PATIENCE_S

@@ -23,14 +23,14 @@ import time
 from functools import cached_property
 from pathlib import Path
 
-from installer.system import NEEDRESTART_HOOK
-from installer.upgradecheck.report import STARTED
-from lab.balancer import enter_network
-from lab.topology import STATE_ROOT, Host
 from steersman import Client
 from steersman.document import Document
 from steersman.version import VERSION
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_installer.system import NEEDRESTART_HOOK
+from steersman_installer.upgradecheck.report import STARTED
+from steersman_lab.balancer import enter_network
+from steersman_lab.topology import STATE_ROOT, Host
 from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site, build_release
 from tests.provisioning.upgrade_load import Applications
 from tests.support.releases import RELEASES, released_steer

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-CONTROL = Path(__file__).resolve().parents[2] / "control"
+CONTROL = Path(__file__).resolve().parents[2] / "control/steersman_control"
 
 
 class Declaration(NamedTuple):

@@ -22,8 +22,8 @@ def client_blocks() -> Iterator[str]:
 
 
 def server_blocks() -> Iterator[str]:
-    from control.main import main as control
-    from node.main import main as node
+    from steersman_control.main import main as control
+    from steersman_node.main import main as node
 
     yield from command_blocks(click.Context(control, info_name="steer-control"))
     yield from command_blocks(click.Context(node, info_name="steer-node"))

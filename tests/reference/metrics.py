@@ -34,20 +34,20 @@ class Metric(NamedTuple):
 
 
 def blocks() -> Iterator[str]:
-    from control.insight.state import health
-    from control.insight.state.collector import ALL_KINDS
-    from net.dns import metrics as dns
-    from node.envoy import statistics, waiting
-    from node.metrics import cadvisor, claims, resource, storage
+    from steersman_control.insight.state import health
+    from steersman_control.insight.state.collector import ALL_KINDS
+    from steersman_net.dns import metrics as dns
+    from steersman_node.envoy import statistics, waiting
+    from steersman_node.metrics import cadvisor, claims, resource, storage
 
     state = [Metric(family.name, family.type, family.help) for kind in ALL_KINDS for family in kind.families]
     state += [Metric(name, "gauge", text) for name, text in health.HELP.items()]
     reconciliation = list(_defined_in("sdk/steersman/_reconciliation"))
     sections = {
-        "Member metrics": [*_defined_in("control"), *reconciliation],
+        "Member metrics": [*_defined_in("control/steersman_control"), *reconciliation],
         "Agent metrics": [
-            *_defined_in("node"),
-            *_defined_in("net"),
+            *_defined_in("node/steersman_node"),
+            *_defined_in("net/steersman_net"),
             *_listed_in(claims.FAMILIES, CLAIM_LABELS),
             *_listed_in(storage.DISK_FAMILIES | storage.TRASH_DISK_FAMILIES, ("path",)),
             *_listed_in(storage.TRASH_FAMILIES, (*CLAIM_LABELS, "volume")),
@@ -79,7 +79,7 @@ def _listed_in(families: Mapping[str, tuple[str, str]], labels: tuple[str, ...] 
 def _defined_in(package: str) -> Iterator[Metric]:
     for path in (ROOT / package).rglob("*.py"):
         source = path.read_text()
-        name = ".".join(path.relative_to(ROOT).with_suffix("").parts).removeprefix("sdk.")
+        name = ".".join(path.relative_to(ROOT).with_suffix("").parts[1:])
         if name != GENERIC_HISTOGRAM and ("prometheus_client" in source or GENERIC_HISTOGRAM in source):
             yield from find_metrics(ast.parse(source), {**vars(import_module(name)), "__file__": str(path)})
 

@@ -6,16 +6,16 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
-from control.api.authentication import Authenticator
-from control.api.authentication.revocation import Revocations
-from control.api.authorization import ClusterAuthorizer
-from control.api.chain import Chain
-from control.api.flowcontrol import FlowControl
-from control.api.grpc.credentials import CallerResolver
-from control.api.grpc.exchange import GrpcChain
-from control.api.leadership import Leadership
-from control.registry import REGISTRY
 from steersman.clock import SeededEntropy
+from steersman_control.api.authentication import Authenticator
+from steersman_control.api.authentication.revocation import Revocations
+from steersman_control.api.authorization import ClusterAuthorizer
+from steersman_control.api.chain import Chain
+from steersman_control.api.flowcontrol import FlowControl
+from steersman_control.api.grpc.credentials import CallerResolver
+from steersman_control.api.grpc.exchange import GrpcChain
+from steersman_control.api.leadership import Leadership
+from steersman_control.registry import REGISTRY
 
 
 class CurrentRevocations(Revocations):

@@ -12,9 +12,9 @@ import fcntl
 from collections.abc import Iterator
 from pathlib import Path
 
-from lab import cgroups, cluster
-from lab.topology import Topology
 from steersman.clock import SystemEntropy
+from steersman_lab import cgroups, cluster
+from steersman_lab.topology import Topology
 
 CLAIMS = Path("/run/steersman-tests")  # gone after a boot, as the labs' processes are
 

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca.identity import member
-from control.member import bootstrap
-from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.api.context import ApiContext
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.identity import member
+from steersman_control.member import bootstrap
+from steersman_control.store.local import LocalStore
 
 
 def new_cluster() -> tuple[LocalStore, AsyncClient]:

@@ -77,7 +77,7 @@ def import_commands() -> None:
 
     for module in set(COMMANDS.values()):
         import_module(f"steersman_cli.commands.{module}")
-    for module in ("steersman_servers", "lab.commands", "lab.faults"):
+    for module in ("steersman_lab.commands", "steersman_lab.faults"):
         import_module(module)
 
 

@@ -23,11 +23,11 @@ from typing import Any
 
 import grpc
 
-from node.host import mounts
-from node.plugins import registration_pb2 as registration
-from node.plugins import registration_pb2_grpc
-from node.volumes.csi import csi_pb2 as csi
-from node.volumes.csi import csi_pb2_grpc
+from steersman_node.host import mounts
+from steersman_node.plugins import registration_pb2 as registration
+from steersman_node.plugins import registration_pb2_grpc
+from steersman_node.volumes.csi import csi_pb2 as csi
+from steersman_node.volumes.csi import csi_pb2_grpc
 
 Can = csi.NodeServiceCapability.RPC
 EVERYTHING = (Can.STAGE_UNSTAGE_VOLUME, Can.GET_VOLUME_STATS, Can.EXPAND_VOLUME, Can.SINGLE_NODE_MULTI_WRITER)

@@ -9,10 +9,10 @@ from typing import Any
 
 import grpc.aio
 
-from node.devices import deviceplugin_pb2 as pb
-from node.devices import deviceplugin_pb2_grpc
-from node.plugins import registration_pb2, registration_pb2_grpc
-from node.plugins.sockets import open_channel
+from steersman_node.devices import deviceplugin_pb2 as pb
+from steersman_node.devices import deviceplugin_pb2_grpc
+from steersman_node.plugins import registration_pb2, registration_pb2_grpc
+from steersman_node.plugins.sockets import open_channel
 from tests.support.patience import PATIENCE_S
 
 RESOURCE = "example.com/widget"

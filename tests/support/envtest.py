@@ -14,9 +14,9 @@ import httpx
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from control.ca import files
-from control.ca.certificates import USER_LIFE
 from steersman.clock import SystemClock
+from steersman_control.ca import files
+from steersman_control.ca.certificates import USER_LIFE
 from tests.support.patience import wait_until
 from tests.support.ports import free_ports
 

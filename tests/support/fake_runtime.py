@@ -21,8 +21,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, Self
 
-from node.runtime.images import access, reference
-from node.runtime.interface import (
+from steersman.clock import Clock
+from steersman_common.kubelet.security import numeric_id
+from steersman_node.runtime.images import access, reference
+from steersman_node.runtime.interface import (
     ERR_IMAGE_NEVER_PULL,
     ERR_IMAGE_PULL,
     NO_POD,
@@ -48,9 +50,7 @@ from node.runtime.interface import (
     Security,
     Stream,
 )
-from node.runtime.stdio.logs import timestamp
-from steersman.clock import Clock
-from steersman_common.kubelet.security import numeric_id
+from steersman_node.runtime.stdio.logs import timestamp
 
 
 class LogLine(NamedTuple):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from control.registry.fielderrors import ErrorList
+from steersman_control.registry.fielderrors import ErrorList
 
 
 @contextmanager

@@ -9,7 +9,7 @@ import shutil
 from collections.abc import Iterable
 from pathlib import Path
 
-from installer.packing import Platform
+from steersman_installer.packing import Platform
 from tests.e2e.hosts.workstation import USER, Workstation
 from tests.e2e.monitored.programs import default_images
 from tests.installation.trial import copy_checkout

@@ -1,4 +1,4 @@
-"""Builds API objects as documents. A pod that really runs in a lab comes from `lab.drill.applications`."""
+"""Builds API objects as documents. A pod that really runs in a lab comes from `steersman_lab.drill.applications`."""
 
 from __future__ import annotations
 

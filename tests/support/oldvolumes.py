@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.records import provisioned
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.records import provisioned
 
 
 def give_sparse_image(volume: PersistentVolume) -> PersistentVolume:

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from lab.patience import noise_gauge
+from steersman_lab.patience import noise_gauge
 
 GAUGE = "STEERSMAN_TEST_GAUGE"  # measured once: processes that these tests start get it from their environment
 RETRY = "STEERSMAN_TEST_RETRY"  # set by ./check when it runs a failed test again

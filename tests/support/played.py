@@ -10,7 +10,7 @@ T = TypeVar("T")
 
 
 class PlayedThread:
-    """`control.raft.job_thread.Jobs` for loops that say themselves what an executor does, and when."""
+    """`steersman_control.raft.job_thread.Jobs` for loops that say themselves what an executor does, and when."""
 
     def __init__(self, name: str) -> None:
         self.name = name

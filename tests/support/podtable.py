@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from lab.drill.applications import BUSYBOX
 from steersman import ApiError, quantity
 from steersman.document import Document
 from steersman.sync import Client
 from steersman.types import Node, Pod
+from steersman_lab.drill.applications import BUSYBOX
 from tests.support.patience import PATIENCE_S
 
 POLL_S = 0.1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from installer.host import FILES
+from steersman_installer.host import FILES
 
 
 def as_installed_agent(*command: str) -> list[str]:

@@ -6,13 +6,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from control.admission.podsecuritylevels import read_config
-from control.api.audit.policy import read_policy
-from control.api.authentication.tokens import parse
-from control.autoscale.prometheus.rules import CustomRule, ExternalRule, read_configuration
-from control.ca.encryption_keys import decode
 from steersman import config
 from steersman.config import ClusterConfig
+from steersman_control.admission.podsecuritylevels import read_config
+from steersman_control.api.audit.policy import read_policy
+from steersman_control.api.authentication.tokens import parse
+from steersman_control.autoscale.prometheus.rules import CustomRule, ExternalRule, read_configuration
+from steersman_control.ca.encryption_keys import decode
 
 
 def test_the_sdks_configuration(tmp_path, monkeypatch):

@@ -10,8 +10,8 @@ from functools import cache
 
 import pytest
 
-from control.registry.schemas import Schema, published
 from steersman_common.pods.podfeatures import FEATURES
+from steersman_control.registry.schemas import Schema, published
 from tests.check.parts import ROOT
 from tests.differential.engine.documents import ABSENT, walk
 from tests.differential.nodes import accepted, specs

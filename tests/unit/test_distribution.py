@@ -12,7 +12,6 @@ import sys
 import tomllib
 from email.message import Message
 from email.parser import Parser
-from importlib.util import find_spec
 from pathlib import Path
 from pkgutil import resolve_name
 from zipfile import ZipFile
@@ -20,9 +19,8 @@ from zipfile import ZipFile
 import click
 import pytest
 
-import steersman_servers
-
 ROOT = Path(__file__).resolve().parents[2]
+REAL_NODES = {f"steersman_{name}" for name in ("installer", "lab", "monitoring", "net", "node", "root.pth")}
 # Caches and generated files. Without them, the build must generate these files itself.
 NOT_COPIED = (
     ".*",
@@ -77,8 +75,8 @@ def test_wheels_install_only_top_level_names_that_contain_steersman(wheels: dict
         for name, wheel in wheels.items()
     }
     client = {"pytest_steersman", "steersman", "steersman_cli", "steersman_common", "steersman_storage"}
-    light = client | {"steersman_servers"}
-    assert top_level_names == {"full": light | {"steersman_root.pth"}, "light": light, "client": client}
+    light = client | {"steersman_control"}
+    assert top_level_names == {"full": light | REAL_NODES, "light": light, "client": client}
 
 
 def test_all_wheels_have_the_same_licence_and_notice(wheels: dict[str, ZipFile]) -> None:
@@ -124,28 +122,22 @@ def test_the_client_needs_only_some_of_the_dependencies(wheels: dict[str, ZipFil
 
 def test_the_light_wheel_lacks_only_the_packages_for_real_nodes(wheels: dict[str, ZipFile]) -> None:
     full, light = ({name for name in wheels[key].namelist() if ".dist-info/" not in name} for key in ("full", "light"))
-    unused = r"steersman_servers/control/(store/etcd/.*|ui/vendor/xterm\.js|.*\.pyi)"
+    unused = r"steersman_control/(store/etcd/.*|ui/vendor/xterm\.js|.*\.pyi)"
     different = (name for name in full ^ light if not re.fullmatch(unused, name))
-    left_out = {"/".join(name.split("/")[:2]).removeprefix("steersman_servers/") for name in different}
 
-    assert left_out == {"examples", "installer", "lab", "monitoring", "net", "node", "steersman_root.pth", "tzdata.zip"}
+    assert {name.partition("/")[0] for name in different} == REAL_NODES
 
 
-def test_the_full_wheel_has_all_entry_points_and_data_files(wheels: dict[str, ZipFile]) -> None:
+def test_the_full_wheel_has_the_generated_files_and_the_data(wheels: dict[str, ZipFile]) -> None:
     files = set(wheels["full"].namelist())
-    modules = (find_spec(entry.partition(":")[0]).origin for entry in steersman_servers.ENTRIES.values())
-    packages = {
-        f"steersman_servers/{Path(module).relative_to(ROOT)}".removeprefix("steersman_servers/storage/")
-        for module in modules
-    }
-    generated = {"steersman/v1/objects_pb2.py", "steersman_servers/control/registry/schemas.json.gz"}
+    generated = {"steersman/v1/objects_pb2.py", "steersman_control/registry/schemas.json.gz"}
     data = {
-        "steersman_servers/control/ui/index.html",
-        "steersman_servers/examples/guestbook/store.yaml",
-        "steersman_servers/monitoring/grafana/dashboards/cluster.json",
-        "steersman_servers/monitoring/prometheus/access.yaml",
+        "steersman_control/ui/index.html",
+        "steersman_lab/examples/guestbook/store.yaml",
+        "steersman_monitoring/grafana/dashboards/cluster.json",
+        "steersman_monitoring/prometheus/access.yaml",
     }
-    assert packages | generated | data | {"steersman_servers/__init__.py"} <= files
+    assert generated | data <= files
 
 
 def test_all_wheels_have_the_models_and_the_proto_files(wheels: dict[str, ZipFile]) -> None:
@@ -166,7 +158,7 @@ def test_every_entry_point_can_be_imported() -> None:
     assert callable(resolve_name(project["entry-points"].pop("steersman.installer")["recover"]))
     assert resolve_name(project["entry-points"].pop("pytest11")["steersman"]).steersman_cluster
     points = [*project["scripts"].values(), *(p for group in project["entry-points"].values() for p in group.values())]
-    commands = [resolve_name(point) for point in points if point.startswith("steersman_servers:")]
+    commands = [resolve_name(point) for point in points if not point.startswith("steersman_cli.")]
     assert len(commands) == len(points) - 1  # `steer` itself is a function
     assert all(isinstance(command, click.Command) for command in commands)
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from control.registry import REGISTRY, unsupported
-from control.registry.unsupported_metadata import WITHOUT_EFFECT
+from steersman_control.registry import REGISTRY, unsupported
+from steersman_control.registry.unsupported_metadata import WITHOUT_EFFECT
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/reference/feature-gates.md").read_text()

@@ -6,7 +6,7 @@ import ast
 
 import pytest
 
-from lab.topology import LAB_REGISTRY
+from steersman_lab.topology import LAB_REGISTRY
 from tests.check.parts import source_files
 from tests.support.manual import PAGES, ROOT, RULES, RUNBOOKS, Block, blocks, runbook
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from control.registry import unsupported
 from steersman.version import VERSION
 from steersman_common.pods import podfeatures
+from steersman_control.registry import unsupported
 from tests.support.releases import RELEASES
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -88,7 +88,7 @@ def missing_paths(text: str, pattern: re.Pattern[str]) -> list[str]:
 
 def source_files() -> Iterator[Path]:
     """Everything but tests, which make up paths for their fixtures."""
-    for name in (".importlinter", "Vagrantfile", "pyproject.toml", "quickstart", "steersman_servers.py"):
+    for name in (".importlinter", "Vagrantfile", "pyproject.toml", "quickstart"):
         yield ROOT / name
     for directory in (*SOURCE_DIRECTORIES, "sdk/steersman"):
         for path in (ROOT / directory).rglob("*"):
@@ -138,7 +138,9 @@ def test_broken_references_are_detected(tmp_path: Path) -> None:
         "[d](#comment) [e](page.md#limits-2) [f](other.md)\n"
     )
     assert broken_links(page) == ["#comment", "page.md#limits-2", "other.md"]
-    assert missing_paths("`control/raft/` `control/gone/` `node/NAME`", PATH_IN_PAGE) == ["control/gone/"]
+    assert missing_paths("`control/steersman_control/raft/` `control/gone/` `node/NAME`", PATH_IN_PAGE) == [
+        "control/gone/"
+    ]
     text = "see docs/internals/raft.md#gone, docs/internals/raft.md#simulation and net/gone.py."
     assert missing_paths(text, PATH_IN_SOURCE) == ["docs/internals/raft.md#gone", "net/gone.py"]
 

@@ -20,6 +20,8 @@ def test_a_server_starts_without_the_libraries_of_optional_features(modules: str
 
 
 def test_the_rest_of_pyroute2_can_still_be_imported() -> None:
-    code = "import net.kernel.pyroute as ours; from pyroute2 import NDB, IPRoute; print(IPRoute is ours.IPRoute)"
+    code = (
+        "import steersman_net.kernel.pyroute as ours; from pyroute2 import NDB, IPRoute; print(IPRoute is ours.IPRoute)"
+    )
 
     assert output_of(code) == "True\n"

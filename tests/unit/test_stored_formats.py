@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from control.raft.files import OsFiles
-from control.raft.format import FORMAT
-from control.raft.messages import EntryKind, Membership
-from control.raft.wal import Wal
-from control.store import commands, snapshot
-from control.store.etcd import layout
+from steersman_control.raft.files import OsFiles
+from steersman_control.raft.format import FORMAT
+from steersman_control.raft.messages import EntryKind, Membership
+from steersman_control.raft.wal import Wal
+from steersman_control.store import commands, snapshot
+from steersman_control.store.etcd import layout
 from tests.compatibility.stored_data import ETCD_FORMATS, FORMATS, unpack
 
 

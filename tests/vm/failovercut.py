@@ -16,17 +16,17 @@ from itertools import product
 from pathlib import Path
 from random import Random
 
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.diskimages import btrfs, diskimage
-from node.volumes.failover import copies
-from node.volumes.failover.protocol import Offer
-from node.volumes.records import provisioned
-from node.volumes.space.room import Room
 from steersman.clock import SystemClock
 from steersman_common.volumes import failover
 from steersman_common.volumes.lineage import Lineage
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import btrfs, diskimage
+from steersman_node.volumes.failover import copies
+from steersman_node.volumes.failover.protocol import Offer
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.space.room import Room
 from tests.vm.powercut import powered, report
 
 STEPS = 10  # more than either operation has

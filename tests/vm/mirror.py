@@ -10,7 +10,7 @@ import zipfile
 from collections.abc import Iterable
 from pathlib import Path
 
-from installer.packing import GLIBC_MINORS, Platform
+from steersman_installer.packing import GLIBC_MINORS, Platform
 from tests.vm.cache import ROOT, cached, locked, run
 from tests.world import names
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from lab.images import BuiltImage, File, build, busybox_files
+from steersman_lab.images import BuiltImage, File, build, busybox_files
 from tests.vm import mirror
 from tests.vm.cache import cached, run
 

@@ -22,10 +22,10 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE, Popen
 from threading import Barrier, Thread
 
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.upkeep import preparation
 from steersman_common.volumes.local import RESERVED, SIZE
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.upkeep import preparation
 from tests.support.oldvolumes import give_sparse_image
 from tests.support.patience import wait_until
 

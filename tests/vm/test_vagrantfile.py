@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from installer.packing import SERVER_PACKAGES
+from steersman_installer.packing import SERVER_PACKAGES
 from tests.vm import workstation
 from tests.vm.cache import ROOT
 from tests.vm.ruby import ruby

@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from urllib.parse import quote
 
-from lab.images import INDEX_TYPE, Blob, BuiltImage, File, build, busybox_files
+from steersman_lab.images import INDEX_TYPE, Blob, BuiltImage, File, build, busybox_files
 from tests.world import names
 
 NGINX_PAGE = "<h1>Welcome to nginx!</h1> Served by the image of the test world.\n"

@@ -10,8 +10,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from control.ca.certificates import CertificateAuthority
 from steersman.clock import SystemClock
+from steersman_control.ca.certificates import CertificateAuthority
 from tests.support.patience import wait_until
 from tests.support.ports import free_ports
 

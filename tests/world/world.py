@@ -184,8 +184,8 @@ class World:
         (self.directory / "sites" / host).symlink_to(files.resolve())
 
     def _write_certificates(self) -> None:
-        from control.ca.certificates import CertificateAuthority
         from steersman.clock import SystemClock
+        from steersman_control.ca.certificates import CertificateAuthority
 
         authority, _ = CertificateAuthority.create(SystemClock(), "Test World CA")
         server = authority.issue_member("world", [*names.ADDRESSES, names.ACME, names.VPN_HOST, names.PROXIED_REGISTRY])

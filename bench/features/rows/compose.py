@@ -9,8 +9,8 @@ from typing import Final
 from bench.features import inputs
 from bench.features.programs import Program
 from bench.features.trial import ROUNDS, Goal, Row, Trial, counts, mentions
-from lab.drill.applications import BUSYBOX
 from steersman.document import Document
+from steersman_lab.drill.applications import BUSYBOX
 from tests.e2e.raised import eventually
 
 PS_LIMIT: Final = 1.5  # times the CPU time of `steer get pods`

@@ -12,9 +12,9 @@ from bench.features import inputs
 from bench.features.programs import Program
 from bench.features.systems import find
 from bench.features.trial import Check, Row, Trial, counts, mentions
-from lab.drill.applications import BUSYBOX
-from node.volumes.transfer.changes import RECENT_S
 from steersman.document import Document
+from steersman_lab.drill.applications import BUSYBOX
+from steersman_node.volumes.transfer.changes import RECENT_S
 from tests.e2e.raised import eventually
 
 LOG_LINE_BYTES: Final = 100

@@ -8,8 +8,8 @@ from typing import Final
 from bench.features import inputs
 from bench.features.rows.objects import Manifests
 from bench.features.trial import Goal, Row, Trial, mentions
-from lab import cluster, registry_images
-from monitoring import manifests as monitoring_manifests
+from steersman_lab import cluster, registry_images
+from steersman_monitoring import manifests as monitoring_manifests
 from tests.e2e.monitored.programs import default_images
 from tests.e2e.raised import eventually
 

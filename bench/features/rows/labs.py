@@ -9,8 +9,8 @@ from bench.features.programs import Program
 from bench.features.systems import lab_cpu_s
 from bench.features.trial import Row, Trial, counts, mentions
 from bench.harness import STEER
-from lab import cluster
-from lab.topology import Topology
+from steersman_lab import cluster
+from steersman_lab.topology import Topology
 
 
 def _lab(trial: Trial) -> None:

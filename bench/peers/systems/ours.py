@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import steersman_servers
 from bench.peers.host import ADDRESS, NAME
 from bench.peers.systems.kubernetes_api import KubernetesApi
-from lab.hosts import CONTAINERD_CONFIG, EVICTION
+from steersman._children import module_command
 from steersman.clock import SystemEntropy
 from steersman.version import VERSION
+from steersman_lab.hosts import CONTAINERD_CONFIG, EVICTION
 
 
 class Steersman(KubernetesApi):
@@ -35,10 +35,10 @@ class Steersman(KubernetesApi):
         self.wait_until_ready()
 
     def agent_command(self) -> list[str]:
-        return steersman_servers.command("steer-node", "run")
+        return module_command("steersman_node.main", "run")
 
     def member_command(self) -> list[str]:
-        return steersman_servers.command("steer-control", "run")
+        return module_command("steersman_control.main", "run")
 
     def start_member(self, *flags: str) -> None:
         self.host.start(

@@ -14,7 +14,7 @@ from typing import Any, ClassVar, Final
 from bench.harness import CLOCK
 from bench.peers.host import ADDRESS, TIMEOUT_S, BenchError, Host
 from bench.peers.images import WORKLOAD
-from control.ca import files
+from steersman_control.ca import files
 
 UPDATE_PARALLELISM: Final = 5  # replicas updated at once; matches a default Deployment of 10 replicas
 VALUE: Final = "v" * 180  # as in `bench.rest.config_map`

@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 import sys
-from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any
 
 import click
 
 from steersman_common.text.shell import shell_command
 
 
-def require_servers(command: str) -> Any:
-    """Return the module `steersman_servers`, or fail with the way to install it."""
-    if find_spec("steersman_servers") is None:
+def require_servers(command: str) -> None:
+    """Fail with the way to install the control plane, if it is missing."""
+    if find_spec("steersman_control") is None:
         remedy = _repair_advice() or "run `pip install .` or `pip install ./light` in a clone of the repository"
         raise click.ClickException(
             f"`{command}` needs the full installation or the light one, but only the client is installed: {remedy}"
         )
-    return import_module("steersman_servers")
 
 
 def needs_full_installation(command: str) -> click.ClickException:

@@ -22,6 +22,7 @@ from typing import Final, NoReturn
 
 import click
 
+from steersman._children import module_command
 from steersman_common.text.shell import shell_join
 
 _DESCRIPTOR: Final = re.compile(r"(--[a-z-]+=)?/(?:dev|proc/self)/fd/(\d+)")
@@ -93,7 +94,7 @@ def _program() -> list[str]:
     for path in (Path(sys.argv[0]).absolute(), Path(sys.executable).with_name("steer")):
         if path.name == "steer" and path.is_file() and os.access(path, os.X_OK):
             return [str(path)]
-    return [sys.executable, "-P", "-m", "steersman_cli"]  # -P: root must not import from the working directory
+    return module_command("steersman_cli")
 
 
 def _has_terminal() -> bool:

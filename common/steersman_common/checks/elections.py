@@ -1,4 +1,4 @@
-"""Reports repeated elections, from the events that `control.member.elections` records."""
+"""Reports repeated elections, from the events that `steersman_control.member.elections` records."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The agent's local state of a pod: plain data, stored as it is in the pod's checkpoint.
 
-The pod workers write it. `status` converts it to a PodStatus, and `node.pods.checkpoint` saves it
+The pod workers write it. `status` converts it to a PodStatus, and `steersman_node.pods.checkpoint` saves it
 across agent restarts. Times are RFC 3339 strings, as they are reported.
 """
 

@@ -315,7 +315,7 @@ def _container_statuses(pod: Pod, local: PodLocal) -> Document:
 def _is_start_abandoned(pod: Pod, local: PodLocal, status: Document) -> bool:
     """Return whether a regular container of a stopping pod shows PodInitializing, although it was being started.
 
-    Such a container gets another reason, from which the leader knows to end it (see `control.sessions.podstatus`).
+    Such a container gets another reason, from which the leader knows to end it (see `steersman_control.sessions.podstatus`).
     """
     is_stopping = pod.deleting or local.ended is not None
     if not is_stopping or status["state"].get("waiting", {}).get("reason") != "PodInitializing":

@@ -1,7 +1,8 @@
 """The questions that members ask agents for `steer why`, and the replies. Both travel as JSON.
 
-An agent trusts the member: `control/insight/why/cluster/inspector.py` checks the caller's rights and chooses the addresses. An
-agent refuses a question that it cannot decode, so a new kind of question needs no upgrade order.
+An agent trusts the member: `control/steersman_control/insight/why/cluster/inspector.py` checks the caller's rights and
+chooses the addresses. An agent refuses a question that it cannot decode, so a new kind of question needs no upgrade
+order.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """The record of a time in which a node counted as lost, for `steer why` and `steer doctor`.
 
-The leader writes it when the node returns (`control/sessions/returns.py`). The Node keeps its latest silences in an
-annotation. Each of its pods gets an Event with the same annotation, because most users may not read Nodes.
+The leader writes it when the node returns (`control/steersman_control/sessions/returns.py`). The Node keeps its latest
+silences in an annotation. Each of its pods gets an Event with the same annotation, because most users may not read
+Nodes.
 
 The causes, and their evidence:
 

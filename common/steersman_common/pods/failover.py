@@ -1,7 +1,7 @@
 """Which pods may get a replacement while they might still run on a silent node. Pure.
 
 A rolling update runs old and new pods side by side, so such an application copes with a second copy. Of any other pod
-we do not know that. `control/controllers/nodes/tainteviction.py` acts on the answer.
+we do not know that. `control/steersman_control/controllers/nodes/tainteviction.py` acts on the answer.
 """
 
 from __future__ import annotations

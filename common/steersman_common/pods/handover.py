@@ -3,7 +3,8 @@
 Such a replacement is Ready as soon as its process runs, as under the kubelet. That does not show that it can serve, so:
 
 1. The ReplicaSet marks it with the annotation `REPLACEMENT`.
-2. Its agent reports the ports that it has opened, in the condition `STARTING` (`node/pods/openports.py`). The condition
+2. Its agent reports the ports that it has opened, in the condition `STARTING`
+(`node/steersman_node/pods/openports.py`). The condition
    ends when all the expected ports are open, or `LIMIT_S` after the containers have started.
 3. Meanwhile, Services send it only the traffic of its open ports, and the ReplicaSet keeps the superseded pod.
 

@@ -1,4 +1,4 @@
-"""How a node reports that it has paused the containers of a claim (`node.pressure.holds`).
+"""How a node reports that it has paused the containers of a claim (`steersman_node.pressure.holds`).
 
 The claim has the condition DiskFull, which members of all versions know. Its reason says why.
 """

@@ -1,6 +1,6 @@
 """What a node's page `margins` says about each replicated volume: whether a full disk could lose its writes.
 
-A volume that the page does not list is unknown. `node.volumes.margins` has the mechanism.
+A volume that the page does not list is unknown. `steersman_node.volumes.margins` has the mechanism.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Compares a disk's free space with its floor: what Steersman's own writes must leave free.
 
-`node.volumes.space.room` sets the floors. Each agent reports them with its Node, for the other programs on its host.
+`steersman_node.volumes.space.room` sets the floors. Each agent reports them with its Node, for the other programs on its host.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The list of a volume's files that a node and `steer` exchange for an incremental backup (ADR 023).
 
 A file's *stamp* is a hash of everything that changes when the file does. Only the node computes stamps, and a file is
-unchanged only if its stamp is equal to an earlier one. `node.volumes.transfer.changes` says why that misses no change.
+unchanged only if its stamp is equal to an earlier one. `steersman_node.volumes.transfer.changes` says why that misses no change.
 """
 
 from __future__ import annotations

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
+from steersman._children import module_command
 from steersman._testing.protocol import Call, Reply, Settings
 from steersman.errors import ApiError
 from steersman.frames import framed, read_frame
@@ -33,15 +34,13 @@ DEBUG_VARIABLES: Final = (
 )
 
 
-def require_servers() -> str:
-    """Return the file of the module `steersman_servers`. Raises RuntimeError if only the client is installed."""
-    spec = find_spec("steersman_servers")
-    if spec is None or spec.origin is None:
+def require_servers() -> None:
+    """Raise RuntimeError if only the client is installed."""
+    if find_spec("steersman_control") is None:
         raise RuntimeError(
             "test clusters need Steersman's servers, but only the client is installed: run `pip install .` or "
             "`pip install ./light` in a clone of Steersman's repository"
         )
-    return spec.origin
 
 
 class ClusterProcess:
@@ -50,14 +49,9 @@ class ClusterProcess:
     def __init__(self, settings: Settings) -> None:
         if os.name == "nt":
             raise RuntimeError("a test cluster cannot run on Windows: use WSL 2, or the kubeconfig of another cluster")
-        # As `steersman_servers.command`. Importing that would hide a project's own packages, such as `control` or `node`.
-        command = [
-            sys.executable,
-            require_servers(),
-            "test-cluster",
-            msgspec.json.encode(settings).decode(),
-            str(os.getpid()),
-        ]
+        require_servers()
+        arguments = (msgspec.json.encode(settings).decode(), str(os.getpid()))
+        command = module_command("steersman_control.testcluster.process", *arguments)
         environment = {name: value for name, value in os.environ.items() if not name.startswith(DEBUG_VARIABLES)}
         self.log = Path(settings.directory) / "member.log"
         self._lock = threading.Lock()

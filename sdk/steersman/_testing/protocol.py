@@ -1,4 +1,4 @@
-"""What a test and the process of its cluster (`control.testcluster`) exchange, as JSON in frames."""
+"""What a test and the process of its cluster (`steersman_control.testcluster`) exchange, as JSON in frames."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The methods with which a test steers simulated pods and nodes.
 
-The methods for one pod add a rule for it (`control.testcluster.rules`), and wait until its status shows the effect.
+The methods for one pod add a rule for it (`steersman_control.testcluster.rules`), and wait until its status shows the effect.
 """
 
 from __future__ import annotations

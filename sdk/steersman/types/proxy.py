@@ -1,7 +1,8 @@
 """Typed views of the configuration of the nodes' proxies: ports, hosts, routes and backends.
 
-The control plane builds these documents from Ingresses and Gateway API objects (`control/ingress`), and each agent
-turns them into its proxy's configuration (`node/envoy`). They refer to Services and Secrets, which each node resolves.
+The control plane builds these documents from Ingresses and Gateway API objects (`control/steersman_control/ingress`),
+and each agent turns them into its proxy's configuration (`node/steersman_node/envoy`). They refer to Services and
+Secrets, which each node resolves.
 
     ProxyPorts   a single document with all ports, their chains, and the names of all hosts that exist
     ProxyHost    the routes of one domain in one route table, in matching order

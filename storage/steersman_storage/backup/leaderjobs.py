@@ -293,3 +293,7 @@ def _limited(messages: Sequence[str]) -> list[str]:
 
 def _format_omissions(omissions: Sequence[catalog.Omission]) -> str:
     return "; ".join(_limited([f"{entry.what}: {entry.reason}" for entry in omissions]))
+
+
+if __name__ == "__main__":
+    main()

@@ -13,8 +13,8 @@ from functools import cache
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from control.ca.files import PkiFolder
 from steersman.clock import SystemClock
+from steersman_control.ca.files import PkiFolder
 from tests.differential.engine.client import Cluster, RestClient
 from tests.differential.engine.credentials import Credentials
 from tests.differential.engine.grpc_client import GrpcClient

@@ -7,8 +7,8 @@ from functools import cache
 from pathlib import Path
 
 from bench.peers.images import REGISTRY
-from lab import images
-from lab.images import File
+from steersman_lab import images
+from steersman_lab.images import File
 from tests.differential.engine.documents import Json
 
 REPOSITORY = "test"

@@ -37,7 +37,7 @@ class Planes:
 
 
 def _disable_backoff() -> None:
-    from control.scheduler import queue
+    from steersman_control.scheduler import queue
 
     queue.BACKOFF_FIRST_S = 0
 

@@ -20,8 +20,8 @@ from typing import Any
 
 import aiohttp
 
-from control.registry import REGISTRY, Resource
-from control.registry.managedfields.fieldset import paths
+from steersman_control.registry import REGISTRY, Resource
+from steersman_control.registry.managedfields.fieldset import paths
 from tests.differential.serialization import openapi
 from tests.differential.serialization.skeletons import (
     EMPTY,

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from control.registry import Resource, copy
-from control.registry.schemas import Schema
+from steersman_control.registry import Resource, copy
+from steersman_control.registry.schemas import Schema
 
 RECORDED = Path(__file__).with_name("empty-fields.json")
 EMPTY: tuple[Any, ...] = (None, "", 0, False, [], {})

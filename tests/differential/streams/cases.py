@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
-from control.api.rest.streams.portforward import TUNNEL
+from steersman_control.api.rest.streams.portforward import TUNNEL
 from tests.differential.engine.client import Cluster
 from tests.differential.streams.clients import SPDY, ChannelClient, Client, SpdyClient
 from tests.support.patience import PATIENCE_S, wait_until

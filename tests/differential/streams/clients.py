@@ -13,8 +13,8 @@ from contextlib import suppress
 
 from aiohttp import WSCloseCode, WSMsgType
 
-from control.api.rest.streams import spdy
-from control.api.rest.streams.portforward import TUNNEL
+from steersman_control.api.rest.streams import spdy
+from steersman_control.api.rest.streams.portforward import TUNNEL
 from tests.differential.engine.client import Cluster
 from tests.integration.streams import frames
 from tests.support.patience import wait_until

@@ -16,8 +16,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import urlsplit
 
-from control.ca import files
 from steersman.clock import SystemClock
+from steersman_control.ca import files
 from tests.differential.engine.documents import Json
 from tests.differential.webhooks import admission, conversion, metrics
 

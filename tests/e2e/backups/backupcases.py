@@ -8,10 +8,10 @@ import signal
 import subprocess
 from pathlib import Path
 
-from lab.drill.applications import BUSYBOX, stateful_set
 from steersman.document import Document
 from steersman.types import Pod
 from steersman_common.volumes.local import PROVISIONER
+from steersman_lab.drill.applications import BUSYBOX, stateful_set
 from tests.e2e.raised import STEER, Lab, eventually
 
 NAMESPACE, POD = "cases", "app-0"

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.drill.applications import BUSYBOX
 from steersman.types import Pod
+from steersman_lab.drill.applications import BUSYBOX
 from tests.e2e.advice import follow
 from tests.e2e.raised import Lab
 from tests.e2e.sampledata import HOOK, database, repository_flags, scale, start_database

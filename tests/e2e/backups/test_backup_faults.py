@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.drill.applications import BUSYBOX
 from steersman.clock import SystemEntropy
 from steersman.types import Node
+from steersman_lab.drill.applications import BUSYBOX
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.repository.restic import Restic
 from tests.e2e.labs import raised

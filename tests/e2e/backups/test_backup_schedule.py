@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.restrictions import BACKUP_DIRECTORY
-from net.kernel import netns
 from steersman.clock import SystemClock, parse_time
 from steersman.document import Document
+from steersman_lab.restrictions import BACKUP_DIRECTORY
+from steersman_net.kernel import netns
 from tests.e2e.backups.backup import s3, sftp
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import HOOK, database

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.drill.applications import BUSYBOX
 from steersman.document import Document
 from steersman.types import Node
+from steersman_lab.drill.applications import BUSYBOX
 from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags

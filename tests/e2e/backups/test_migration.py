@@ -23,12 +23,12 @@ from pathlib import Path
 import pytest
 
 from bench.peers.images import PAUSE
-from lab import images
 from steersman.clock import SystemEntropy
 from steersman.document import Document
 from steersman_cli.migration.reader import DEFAULT_IMAGE as TOOLS
 from steersman_cli.migration.reader import READER_LABEL
 from steersman_common.images.reference import parse
+from steersman_lab import images
 from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e.advice import follow
 from tests.e2e.backups import realkubernetes

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.drill.applications import BUSYBOX
 from steersman.types import Pod
+from steersman_lab.drill.applications import BUSYBOX
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from node.volumes.transfer.changes import RECENT_S
 from steersman.document import annotations_of
 from steersman_common.volumes.data import HELD, SALVAGED_FROM
+from steersman_node.volumes.transfer.changes import RECENT_S
 from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags, scale, start_database

@@ -22,9 +22,9 @@ import yaml
 from kubernetes import client, config, watch
 from kubernetes.stream import portforward, stream
 
-from control.ca import files
-from control.insight.targets import ROLES
 from steersman.clock import SystemClock
+from steersman_control.ca import files
+from steersman_control.insight.targets import ROLES
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod, service
 from tests.support.patience import PATIENCE_S
 

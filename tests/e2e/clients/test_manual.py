@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.topology import Topology
-from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE
-from monitoring.targets import POOLS
+from steersman_lab.topology import Topology
+from steersman_monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE
+from steersman_monitoring.targets import POOLS
 from tests.e2e.hosts.workstation import UID, USER, Workstation, workstation
 from tests.e2e.monitored.programs import stand_in
 from tests.e2e.raised import ROOT, STEER

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.topology import Topology
+from steersman_lab.topology import Topology
 from tests.check.needs import NEEDS
 from tests.e2e.hosts.workstation import workstation
 from tests.e2e.monitored.programs import PROMETHEUS
@@ -22,7 +22,10 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(4 * INSTALLATION_S)]
 
 def rename_default_lab(clone: Path, name: str) -> None:
     """The pages' lab is called `lab`, and so may be a developer's, which the tutorial would delete."""
-    for file, text in (("lab/commands/options.py", 'DEFAULT = "{}"'), ("quickstart", '"--cluster", "{}"')):
+    for file, text in (
+        ("lab/steersman_lab/commands/options.py", 'DEFAULT = "{}"'),
+        ("quickstart", '"--cluster", "{}"'),
+    ):
         source = (clone / file).read_text()
         assert text.format("lab") in source
         source = source.replace(text.format("lab"), text.format(name))

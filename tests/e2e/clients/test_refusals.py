@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from lab.topology import GRPC_PORT
 from steersman.document import Document
+from steersman_lab.topology import GRPC_PORT
 from tests.e2e.labs import assert_no_traceback
 from tests.e2e.raised import STEER, Lab, deployment, pod, service
 

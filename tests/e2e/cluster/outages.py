@@ -31,10 +31,10 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from lab import faults
-from lab.drill import requests
 from steersman import ApiError
 from steersman.types import Pod
+from steersman_lab import faults
+from steersman_lab.drill import requests
 from tests.e2e.raised import Lab, deployment, eventually, own_topology, pod, service, uptime, visitor
 
 AGENT, RUNTIME = "node", "containerd"

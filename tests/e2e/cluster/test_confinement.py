@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from lab import restrictions
+from steersman_lab import restrictions
 from tests.e2e.raised import Lab, pod
 
 POLICY = """

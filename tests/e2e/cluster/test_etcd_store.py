@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from control.ca import files
+from steersman_control.ca import files
 from tests.e2e import labs
 from tests.e2e.raised import ROOT, Lab, deployment, eventually, service
 from tests.peers.kubectl.player import play

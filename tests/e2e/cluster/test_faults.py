@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from control.controllers.nodes.nodelifecycle import LEASE_S
-from lab import faults, hosts
 from steersman import ApiError, Client
 from steersman.types import Node, Pod
 from steersman_common.volumes.trash import TRASHED, TrashedVolume
+from steersman_control.controllers.nodes.nodelifecycle import LEASE_S
+from steersman_lab import faults, hosts
 from tests.e2e.cluster.outages import Outages
 from tests.e2e.labs import assert_nothing_left, raised
 from tests.e2e.raised import STEER, Lab, deployment, eventually, pod, service, uptime, visitor

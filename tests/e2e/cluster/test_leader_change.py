@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from lab.topology import REST_PORT
+from steersman_lab.topology import REST_PORT
 from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import STEER, Lab, eventually, pod
 from tests.peers.kubectl.versions import chosen

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.topology import GRPC_PORT
 from steersman import ApiError, Client
+from steersman_lab.topology import GRPC_PORT
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab, eventually
 from tests.peers.kubectl.versions import chosen

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from bench.crowd import bystander, count_lost_nodes, crowd_of, scaled
-from lab import faults
 from steersman import AsyncClient
 from steersman.types import Pod
+from steersman_lab import faults
 from tests.e2e.labs import raised
 
 NODES, PODS = 30, 300

@@ -9,9 +9,9 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from lab import faults
-from node.host.diskwatch import STALLED_S
 from steersman.types import Node, Pod
+from steersman_lab import faults
+from steersman_node.host.diskwatch import STALLED_S
 from tests.e2e import injection
 from tests.e2e.cluster.servingpods import NODE, PASSES, container, pod
 from tests.e2e.labs import assert_no_traceback, raised

@@ -22,8 +22,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.images import MANIFEST_TYPE, BuiltImage, File, build, busybox_files
 from steersman_common.images.reference import parse
+from steersman_lab.images import MANIFEST_TYPE, BuiltImage, File, build, busybox_files
 from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e import dockerengine, labs
 from tests.e2e.raised import Lab

@@ -16,8 +16,8 @@ import zlib
 from pathlib import Path
 from typing import Final
 
-from lab.images import BuiltImage, File, build, busybox_files, shared_libraries
 from steersman._files import write_atomically
+from steersman_lab.images import BuiltImage, File, build, busybox_files, shared_libraries
 from tests.e2e.datahistories import database
 from tests.e2e.pythonimage import python_files
 from tests.e2e.raised import ROOT

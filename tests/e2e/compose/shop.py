@@ -18,9 +18,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.balancer import enter_network
-from lab.images import build
-from lab.registry_images import in_thread
+from steersman_lab.balancer import enter_network
+from steersman_lab.images import build
+from steersman_lab.registry_images import in_thread
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.pythonimage import python_files
 from tests.e2e.raised import ROOT, Lab, eventually

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from control.ca.certificates import CertificateAuthority
-from node.envoy.passwords import apache_md5
 from steersman.clock import SystemClock
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_node.envoy.passwords import apache_md5
 from tests.e2e.compose.shop import Shop, page
 from tests.e2e.labs import raised
 from tests.e2e.raised import STEER, Lab, eventually

@@ -13,8 +13,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from lab import faults
-from lab.topology import SWITCH_ADDRESS
+from steersman_lab import faults
+from steersman_lab.topology import SWITCH_ADDRESS
 from tests.e2e.compose.shop import Shop, load_django, page
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, STEER, Lab, eventually

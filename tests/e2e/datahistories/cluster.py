@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from lab import hosts
 from steersman import ApiError, streams
 from steersman.document import Document, annotations_of
 from steersman.types import Node, Pod
@@ -19,6 +18,7 @@ from steersman_common.pods.references import claim_names
 from steersman_common.volumes import local
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD, SWAPPING
 from steersman_common.volumes.trash import TRASHED, TrashedVolume
+from steersman_lab import hosts
 from tests.e2e.datahistories import classes, contents
 from tests.e2e.datahistories.contents import DAMAGED, EMPTY, FILE_BYTES, WAITING
 from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy, Observation, copy_of, read_volumes

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from node.volumes.margins.planning import MARGIN
 from steersman.document import Document, annotations_of
 from steersman_common.volumes import local
+from steersman_node.volumes.margins.planning import MARGIN
 from tests.e2e.datahistories import btrfsimages, classes, contents
 from tests.e2e.datahistories.contents import EMPTY, NO_DATA, WAITING
 

@@ -15,10 +15,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from node.flags.pressure import EVICTION_HARD
-from node.settings.pressure import thresholds
-from node.volumes.diskimages import loopdevices
 from steersman_common.volumes.local import DEFAULT_PARENT
+from steersman_node.flags.pressure import EVICTION_HARD
+from steersman_node.settings.pressure import thresholds
+from steersman_node.volumes.diskimages import loopdevices
 
 DISK_MIB, DISK_INODES = 400, 24_000
 # For replicated volumes, which may reserve several times their capacity. Above 800 MiB, ext4 also keeps its full 4,096

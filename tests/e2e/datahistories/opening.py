@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
-from lab.restrictions import BACKUP_DIRECTORY
+from steersman_lab.restrictions import BACKUP_DIRECTORY
 from tests.e2e.datahistories.cluster import SmallDiskLab
 from tests.e2e.datahistories.disks import DISK_MIB, LARGE_DISK_MIB, installed_thresholds
 from tests.e2e.datahistories.history import LARGE_DISKS, History

@@ -18,9 +18,9 @@ from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
 
-from node.host import mounts
 from steersman import quantity
 from steersman.document import Document
+from steersman_node.host import mounts
 from tests.e2e.datahistories import classes, oldimages
 from tests.e2e.datahistories.disks import Disk
 from tests.e2e.monitored.traffic import fetch

@@ -15,12 +15,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
-import steersman_servers
-from lab import cluster as labs
-from lab import hosts
-from lab.topology import RAFT_PORT, Host
+from steersman._children import module_command
 from steersman.types import Node
 from steersman_common.volumes.local import DEFAULT_PARENT, SHARED_PATH
+from steersman_lab import cluster as labs
+from steersman_lab import hosts
+from steersman_lab.topology import RAFT_PORT, Host
 from steersman_storage import nodepages
 from tests.e2e.cluster.ageing.events import DAY, Events, faketime, set_clock
 from tests.e2e.datahistories.cluster import SmallDiskLab
@@ -148,7 +148,7 @@ class World(Events):
         subprocess.run(["rm", "-r", state / "raft"], check=True)
         flags = [f"--data-dir={state}", f"--name={member.name}"]
         flags.append(f"--initial-cluster={member.name}={member.at(RAFT_PORT)}")
-        command = steersman_servers.command("steer-control", "snapshot", "restore", str(snapshot), *flags)
+        command = module_command("steersman_control.main", "snapshot", "restore", str(snapshot), *flags)
         subprocess.run(command, check=True, capture_output=True, env=os.environ | self.workstation_environment())
         self._boot(member)
         self.settle()

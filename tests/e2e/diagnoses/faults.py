@@ -10,10 +10,10 @@ from typing import Final
 
 import yaml
 
-from lab import cluster, images, registry_images
 from steersman.answers import Answer
 from steersman.document import Document
 from steersman.types import Pod
+from steersman_lab import cluster, images, registry_images
 from tests.e2e.diagnoses.cases import HERE
 from tests.e2e.diagnoses.shorthand import KINDS, manifest
 from tests.e2e.raised import Lab, eventually

@@ -18,12 +18,12 @@ from typing import Final
 
 import click
 
-from lab import cluster, faults, images, registry_images
 from steersman import ApiError, AsyncClient
 from steersman.answers import Answer, Patch
 from steersman.clock import SystemClock, rfc3339
 from steersman.document import Document
 from steersman_cli.commands.insight.fix import apply_fix
+from steersman_lab import cluster, faults, images, registry_images
 from tests.e2e.diagnoses.cases import HERE, POOL, WORKLOADS, Application, Case, healthy_node
 from tests.e2e.diagnoses.observer import Observer
 from tests.e2e.raised import Lab, eventually

@@ -21,8 +21,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from lab import cluster as labs
 from steersman import ApiError
+from steersman_lab import cluster as labs
 from tests.e2e import timelines
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.holding import applications, verdict

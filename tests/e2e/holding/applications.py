@@ -6,9 +6,9 @@ import importlib.metadata
 from pathlib import Path
 from typing import Final
 
-from lab import images
-from lab.drill.applications import deployment, service
 from steersman.document import Document
+from steersman_lab import images
+from steersman_lab.drill.applications import deployment, service
 from tests.e2e.holding import server
 from tests.e2e.holding.record import HOLD_S, PROBED, UNPROBED
 from tests.e2e.monitored.applications import document, host_of, ingress

@@ -16,7 +16,7 @@ from typing import Final
 import grpc
 import websocket
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.e2e.holding import server
 from tests.e2e.holding.applications import GRPC_PATH
 from tests.e2e.holding.record import APPLICATIONS, CUT, HOLD_S, LEAVING, UPLOADS, Kind, Request

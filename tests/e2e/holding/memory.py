@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from lab import cgroups
-from lab.topology import Host, Topology
+from steersman_lab import cgroups
+from steersman_lab.topology import Host, Topology
 
 
 @contextmanager

@@ -16,8 +16,8 @@ from statistics import median
 from typing import Final, NamedTuple
 
 from bench.harness import rss_mb
-from lab.topology import Host
 from steersman.types import Pod
+from steersman_lab.topology import Host
 from tests.e2e.holding import clients, memory, server
 from tests.e2e.holding.applications import NAMESPACE, RECORDS, SCALE_DOWN_S
 from tests.e2e.holding.clients import Clients

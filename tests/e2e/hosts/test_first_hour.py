@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from lab import cgroups, cluster, hosts
-from lab.images import File, build, busybox_files
-from lab.topology import MACHINE_NAME, UPLINK_NETWORK, Topology
 from steersman.document import Document
+from steersman_lab import cgroups, cluster, hosts
+from steersman_lab.images import File, build, busybox_files
+from steersman_lab.topology import MACHINE_NAME, UPLINK_NETWORK, Topology
 from tests.e2e.hosts.workstation import LOGIN_FILES, UID, USER, Workstation, workstation
 from tests.e2e.raised import STEER, eventually, pod
 from tests.support.patience import PATIENCE_S

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from node.runtime.oci.apparmor import DEFAULT_PROFILE
 from steersman.types import Pod
+from steersman_node.runtime.oci.apparmor import DEFAULT_PROFILE
 from tests.e2e.raised import GUEST, Lab, eventually, pod, service
 from tests.e2e.volumes.volumefaults import claim, user
 from tests.vm.guest import ADDRESS, HOSTNAME

@@ -14,13 +14,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from lab import cgroups, network
+from steersman_lab import cgroups, network
 from tests.e2e.raised import STEER, Lab, deployment, eventually, own_topology, pod
 from tests.support.patience import PATIENCE_S
 
 pytestmark = pytest.mark.slow
 
-BALANCER = " lab-balancer "
+BALANCER = " steersman_lab.balancer "
 
 
 @pytest.fixture

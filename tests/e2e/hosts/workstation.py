@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from lab.uplink.nodes import IMAGE_CACHE
+from steersman_lab.uplink.nodes import IMAGE_CACHE
 from tests.e2e.raised import ROOT, STEER
 from tests.support.claims import Claim, clear_abandoned, own_name
 from tests.support.patience import PATIENCE_S

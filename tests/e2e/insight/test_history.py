@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
+from steersman_control.ca import files
 from tests.e2e.raised import Lab, deployment, eventually
 
 SECRET = base64.b64encode(b"correct-horse-battery-staple").decode()

@@ -12,8 +12,8 @@ from typing import Any, Final, NamedTuple
 
 import pytest
 
-from control.ingress.gateway.addresses import SHARED_ADDRESS
 from steersman.document import Document
+from steersman_control.ingress.gateway.addresses import SHARED_ADDRESS
 from tests.e2e.raised import Lab, eventually, pod, service
 from tests.unit.control.insight.why.tls import tls_secret
 

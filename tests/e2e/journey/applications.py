@@ -7,11 +7,11 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from control.ca.certificates import CertificateAuthority
-from lab import images
-from lab.drill.applications import deployment, pod, service, stateful_set
 from steersman.clock import SystemClock
 from steersman.document import Document
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_lab import images
+from steersman_lab.drill.applications import deployment, pod, service, stateful_set
 from tests.e2e.datahistories import classes, database
 from tests.e2e.journey.record import BAD_VERSION, FRONT, HOLD_S, LEDGER, NOTES, REPORTS, SCALE_DOWN_S, SHOP, SITE, WEB
 from tests.e2e.monitored.applications import RESOURCES, document, host_of, ingress

@@ -16,12 +16,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-import steersman_servers
-from lab import cluster as labs
-from lab import faults, hosts, restrictions
-from lab.topology import GRPC_PORT, RAFT_PORT, REST_PORT, Host, Topology
-from node.volumes.diskimages import loopdevices
 from steersman import Client, config
+from steersman._children import module_command
+from steersman_lab import cluster as labs
+from steersman_lab import faults, hosts, restrictions
+from steersman_lab.topology import GRPC_PORT, RAFT_PORT, REST_PORT, Host, Topology
+from steersman_node.volumes.diskimages import loopdevices
 from tests.e2e.datahistories.disks import Disk, Thresholds
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab
@@ -101,7 +101,7 @@ class Cluster(Lab, ABC):
             shutil.rmtree(data / "raft")
             flags = [f"--data-dir={data}", f"--name={host.name}"]
             flags += [f"--initial-cluster={members}", f"--cluster-token={snapshot.stem}"]
-            command = steersman_servers.command("steer-control", "snapshot", "restore", str(snapshot), *flags)
+            command = module_command("steersman_control.main", "snapshot", "restore", str(snapshot), *flags)
             subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
             subprocess.run(["chown", "-R", str(user), data], check=True)
 

@@ -10,10 +10,10 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from lab.registry_images import in_thread
 from steersman import ApiError
 from steersman.document import Document
 from steersman.types import Pod
+from steersman_lab.registry_images import in_thread
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.excuses import OBSERVATION_S
 from tests.e2e.journey.messages import MONITORING_NAMESPACE

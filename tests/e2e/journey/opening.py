@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from lab import registry_images
+from steersman_lab import registry_images
 from tests.e2e.datahistories import classes
 from tests.e2e.journey import applications
 from tests.e2e.journey.cluster import Cluster

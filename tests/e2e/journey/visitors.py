@@ -15,8 +15,8 @@ from itertools import count
 from math import inf
 from typing import Final
 
-from lab.registry_images import in_thread
 from steersman.types import Service
+from steersman_lab.registry_images import in_thread
 from tests.e2e.datahistories import database
 from tests.e2e.journey.applications import PUBLISHED_PORTS
 from tests.e2e.journey.cluster import Cluster

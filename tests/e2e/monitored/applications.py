@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from lab.drill.applications import deployment, pod, service, stateful_set
 from steersman.document import Document
+from steersman_lab.drill.applications import deployment, pod, service, stateful_set
 
 SHOP, BLOG = "shop", "blog"
 RESOURCES = {"requests": {"cpu": "20m", "memory": "16Mi"}, "limits": {"cpu": "1", "memory": "64Mi"}}

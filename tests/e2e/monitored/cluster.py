@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from pathlib import Path
 
-from lab import cluster, images, registry_images
-from lab.restrictions import BACKUP_DIRECTORY
-from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE, PROMETHEUS_IMAGE
 from steersman.types import Pod
+from steersman_lab import cluster, images, registry_images
+from steersman_lab.restrictions import BACKUP_DIRECTORY
+from steersman_monitoring.manifests import GRAFANA_IMAGE, NAMESPACE, PROMETHEUS_IMAGE
 from tests.e2e.advice import filled
 from tests.e2e.labs import raised
 from tests.e2e.monitored import applications, dashboards

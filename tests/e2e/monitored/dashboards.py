@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from lab.topology import STATE_ROOT
 from steersman.document import Document
+from steersman_lab.topology import STATE_ROOT
 from tests.e2e.monitored.prometheus import Prometheus, has_data
 from tests.e2e.raised import ROOT
 

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from lab import faults
+from steersman_lab import faults
 from tests.e2e.monitored import applications
 from tests.e2e.monitored.applications import BLOG, SHOP
 from tests.e2e.monitored.cluster import Monitored

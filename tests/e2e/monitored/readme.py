@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab import cluster, registry_images
+from steersman_lab import cluster, registry_images
 from tests.e2e.labs import raised
 from tests.e2e.monitored.programs import default_images
 from tests.e2e.monitored.receiver import Receiver, receiving

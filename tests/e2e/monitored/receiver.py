@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from lab.balancer import enter_network
-from lab.registry_images import in_thread
-from lab.topology import SWITCH_ADDRESS, Topology
+from steersman_lab.balancer import enter_network
+from steersman_lab.registry_images import in_thread
+from steersman_lab.topology import SWITCH_ADDRESS, Topology
 
 CREDENTIAL = "s3cr3t-t0ken"  # part of both URLs, as in Slack's
 HEARTBEAT_PATH = f"/heartbeat/{CREDENTIAL}"

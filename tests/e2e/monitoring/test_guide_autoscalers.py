@@ -16,9 +16,9 @@ from ipaddress import ip_address
 import pytest
 import yaml
 
-from lab import cluster, registry_images
-from lab.drill.applications import deployment, service
 from steersman.document import Document
+from steersman_lab import cluster, registry_images
+from steersman_lab.drill.applications import deployment, service
 from tests.e2e.labs import raised
 from tests.e2e.monitored.applications import document
 from tests.e2e.monitored.programs import default_images

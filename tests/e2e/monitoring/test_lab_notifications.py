@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from lab import cluster, faults, hosts, registry_images
-from monitoring.alertmanager.configuration import TEST_ALERT
+from steersman_lab import cluster, faults, hosts, registry_images
+from steersman_monitoring.alertmanager.configuration import TEST_ALERT
 from tests.e2e.labs import raised
 from tests.e2e.monitored.programs import default_images
 from tests.e2e.monitored.receiver import CREDENTIAL, Receiver, receiving

@@ -12,9 +12,9 @@ from urllib.request import urlopen
 import pytest
 import yaml
 
-from lab import cluster, images, registry_images
-from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE
 from steersman.document import Document
+from steersman_lab import cluster, images, registry_images
+from steersman_monitoring.manifests import GRAFANA_IMAGE, NAMESPACE
 from tests.e2e.advice import filled
 from tests.e2e.monitored import known_load
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod

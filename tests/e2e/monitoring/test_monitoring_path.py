@@ -15,10 +15,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from lab import faults
-from monitoring.alertmanager.configuration import TEST_ALERT
-from monitoring.manifests import NAMESPACE
 from steersman.types import Pod
+from steersman_lab import faults
+from steersman_monitoring.alertmanager.configuration import TEST_ALERT
+from steersman_monitoring.manifests import NAMESPACE
 from tests.e2e.monitored.readme import Followed, followed
 from tests.e2e.monitored.receiver import Message, Receiver
 from tests.e2e.raised import Lab, eventually, pod

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from node.envoy import sandbox
 from steersman.types import Node
 from steersman_common.network import mesh, tracing
 from steersman_common.network.ipfamilies import host_port
+from steersman_node.envoy import sandbox
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
 ASK = "timeout 5 wget -q -S -O - http://{}/ 2>&1"

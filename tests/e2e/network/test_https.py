@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from lab import cluster, faults
-from lab.topology import Topology
+from steersman_lab import cluster, faults
+from steersman_lab.topology import Topology
 from tests.e2e.hosts.workstation import workstation
 from tests.e2e.raised import STEER, eventually
 from tests.support.ports import free_ports

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import subprocess
 
-from node.envoy.secrets import self_signed
+from steersman_node.envoy.secrets import self_signed
 from tests.e2e.raised import Lab, deployment, eventually, service
 
 HOST = "ingress.local"  # as the certificate says

@@ -25,8 +25,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from lab.registry_images import in_thread
 from steersman import ApiError
+from steersman_lab.registry_images import in_thread
 from tests.e2e.injection import give_hosts_own_disks
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab

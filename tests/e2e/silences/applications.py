@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from lab.drill.applications import BUSYBOX, service
-from lab.topology import SWITCH_ADDRESS
 from steersman.document import Document
+from steersman_lab.drill.applications import BUSYBOX, service
+from steersman_lab.topology import SWITCH_ADDRESS
 from tests.e2e.silences.plan import BUSY_NODE, NODES, SPARE_NODE
 
 HOSTNAME: Final = "kubernetes.io/hostname"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-from lab import faults
-from lab.topology import Topology
+from steersman_lab import faults
+from steersman_lab.topology import Topology
 from tests.e2e.injection import dropping, frozen, own_disk, paused
 from tests.e2e.silences.plan import EVERYONE, MEMBERS, Fault, Kind
 

@@ -14,8 +14,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from math import inf
 
-from lab.balancer import enter_network
-from lab.topology import SWITCH_ADDRESS, Topology
+from steersman_lab.balancer import enter_network
+from steersman_lab.topology import SWITCH_ADDRESS, Topology
 from tests.e2e.silences.applications import LEDGER_PORT, SERVERS
 from tests.e2e.silences.verdict import Run
 

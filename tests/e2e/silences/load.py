@@ -12,10 +12,10 @@ from functools import partial
 from http.client import HTTPException, HTTPSConnection
 from typing import Final
 
-from lab.balancer import enter_network
-from lab.registry_images import in_thread
-from lab.topology import REST_PORT, Topology
 from steersman.types import Service
+from steersman_lab.balancer import enter_network
+from steersman_lab.registry_images import in_thread
+from steersman_lab.topology import REST_PORT, Topology
 from tests.e2e.monitored.traffic import fetch
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.silences.applications import HTTP_PORT, SERVERS

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from lab.restrictions import BACKUP_DIRECTORY
 from steersman.types import Node
 from steersman_common.volumes import inplace
+from steersman_lab.restrictions import BACKUP_DIRECTORY
 from tests.e2e.advice import follow
 from tests.e2e.raised import BUSYBOX, Lab, eventually, own_topology
 

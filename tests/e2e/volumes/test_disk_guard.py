@@ -154,7 +154,7 @@ def use_sparse_image(lab: Lab, script: str, **spec: object) -> None:
     lab.wait_ready(NAMESPACE, "app")
     lab.steer("delete", "pod/app")
     path = path_of(lab)
-    code = f"import pathlib, node.volumes.layouts as layouts; layouts.Ext4Image(pathlib.Path('{path}')).create(4 << 30)"
+    code = f"import pathlib, steersman_node.volumes.layouts as m; m.Ext4Image(pathlib.Path('{path}')).create(4 << 30)"
     lab.on(NODE, f"PATH=$PATH:/sbin {shlex.join([sys.executable, '-c', code])}")
     start(lab, script, **spec)
     lab.wait_ready(NAMESPACE, "app")

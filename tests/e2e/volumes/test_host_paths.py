@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import cluster
+from steersman_lab import cluster
 from tests.e2e.raised import BUSYBOX, Lab, eventually, pod
 from tests.e2e.volumes.hostpaths import files, hand_made, host_path, mounting, run
 

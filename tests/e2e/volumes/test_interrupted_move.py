@@ -10,10 +10,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.drill.applications import BUSYBOX
 from steersman.document import Document
 from steersman.types import Node
 from steersman_common.volumes import local
+from steersman_lab.drill.applications import BUSYBOX
 from steersman_storage.volumes import rehoming, replacement, transfer
 from steersman_storage.volumes.moving import move
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES, VolumeError

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.drill.applications import BUSYBOX, stateful_set
-from lab.restrictions import BACKUP_DIRECTORY
 from steersman.document import Document
 from steersman.types import Node
 from steersman_common.volumes.local import OTHER_COPY_FOUND
+from steersman_lab.drill.applications import BUSYBOX, stateful_set
+from steersman_lab.restrictions import BACKUP_DIRECTORY
 from tests.e2e.advice import advised, follow
 from tests.e2e.raised import STEER, Lab, eventually, own_topology
 from tests.e2e.sampledata import database, repository_flags, start_database

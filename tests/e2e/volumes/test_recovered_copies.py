@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.restrictions import BACKUP_DIRECTORY
 from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.volumes.data import FROM_LIVE_COPY, SWAPPING
+from steersman_lab.restrictions import BACKUP_DIRECTORY
 from steersman_storage.backup.noderecovery import job
 from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.restoring import switching

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.drill.applications import deployment
 from steersman.document import Document
+from steersman_lab.drill.applications import deployment
 from tests.e2e import labs
 from tests.e2e.raised import BUSYBOX, pod
 from tests.e2e.volumes.hostpaths import files, hand_made, host_path, mounting, run

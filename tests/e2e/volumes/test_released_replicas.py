@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from node.volumes.diskimages import diskimage
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_common.volumes import failover, local
 from steersman_common.wellknown import HOSTNAME
+from steersman_node.volumes.diskimages import diskimage
 from tests.e2e.datahistories import btrfsimages
 from tests.e2e.raised import BUSYBOX, eventually
 from tests.e2e.releasedlab import ReleasedLab, released_lab

@@ -10,11 +10,11 @@ from uuid import uuid4
 
 import pytest
 
-from lab.drill.applications import BUSYBOX, deployment
 from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD, data_id
+from steersman_lab.drill.applications import BUSYBOX, deployment
 from steersman_storage.volumes.orphaned import CLAIMS, VOLUMES
 from tests.e2e.advice import advised, follow
 from tests.e2e.labs import raised

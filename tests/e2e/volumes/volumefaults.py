@@ -28,11 +28,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from node.volumes.pods.volumes import PROVISIONED_RECORDS
 from steersman.document import Document
 from steersman.types import Pod
 from steersman_common.volumes.local import DEFAULT_PARENT, LAYOUT
 from steersman_common.volumes.trash import PERIOD
+from steersman_node.volumes.pods.volumes import PROVISIONED_RECORDS
 from tests.e2e.raised import POLL_S, Lab, eventually, own_topology, pod, uptime
 
 COUNT = (

@@ -14,15 +14,15 @@ import pytest
 from aiohttp import web
 from cryptography import x509
 
-from control.ca import files
-from control.ca.certificates import server_names
-from control.ingress.acme import issuer, ledger
-from control.ingress.acme.client import Account
-from control.ingress.acme.orders import OrderError, new_key
-from control.ingress.acme.settings import AcmeSettings
-from control.ingress.acme.storage import Storage
 from steersman import ApiError
 from steersman.types.proxy import ProxyHost
+from steersman_control.ca import files
+from steersman_control.ca.certificates import server_names
+from steersman_control.ingress.acme import issuer, ledger
+from steersman_control.ingress.acme.client import Account
+from steersman_control.ingress.acme.orders import OrderError, new_key
+from steersman_control.ingress.acme.settings import AcmeSettings
+from steersman_control.ingress.acme.storage import Storage
 from tests.integration.served import CLOCK, InProcessCluster
 from tests.support.patience import until
 from tests.support.ports import free_ports

@@ -10,31 +10,31 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api.authentication.revocation import Revocations
-from control.api.context import ApiContext
-from control.api.grpc.server import BootstrapServer, GrpcServer
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca.files import PkiFolder, create_ca, create_member, create_user
-from control.ca.identity import member
-from control.ca.tokens import JoinTokens
-from control.sessions import servicers
-from control.sessions.heartbeats import Heartbeats
-from control.sessions.service import SessionService
-from control.sessions.settings import SessionSettings
-from control.store.local import LocalStore
-from node.agent.agent import Agent
-from node.controlplane.credentials import IdentityFile
-from node.controlplane.enrolment import Enrolment
-from node.host import mounts
-from node.runtime.interface import Container
-from node.settings.agent import AgentConfig
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.types import Pod
+from steersman_control.api.authentication.revocation import Revocations
+from steersman_control.api.context import ApiContext
+from steersman_control.api.grpc.server import BootstrapServer, GrpcServer
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.files import PkiFolder, create_ca, create_member, create_user
+from steersman_control.ca.identity import member
+from steersman_control.ca.tokens import JoinTokens
+from steersman_control.sessions import servicers
+from steersman_control.sessions.heartbeats import Heartbeats
+from steersman_control.sessions.service import SessionService
+from steersman_control.sessions.settings import SessionSettings
+from steersman_control.store.local import LocalStore
+from steersman_node.agent.agent import Agent
+from steersman_node.controlplane.credentials import IdentityFile
+from steersman_node.controlplane.enrolment import Enrolment
+from steersman_node.host import mounts
+from steersman_node.runtime.interface import Container
+from steersman_node.settings.agent import AgentConfig
 from tests.support.chain import grpc_chain
 from tests.support.fake_runtime import FakeRuntime
 from tests.support.patience import PATIENCE_S, Backoff

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from control.ca.certificates import CertificateAuthority
-from node.controlplane import credentials
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_node.controlplane import credentials
 
 
 async def test_an_agent_renews_when_the_leader_trusts_other_cas_and_still_knows_its_ca_hash(

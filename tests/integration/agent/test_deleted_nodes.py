@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from node.controlplane import credentials
-from node.controlplane.credentials import JoinError
 from steersman.types import Node
+from steersman_node.controlplane import credentials
+from steersman_node.controlplane.credentials import JoinError
 
 NAME = "node-1"
 

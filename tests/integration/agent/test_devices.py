@@ -11,13 +11,13 @@ from typing import Any
 import grpc.aio
 import pytest
 
-from node.devices import deviceplugin_pb2 as pb
-from node.devices import podresources_pb2, podresources_pb2_grpc
-from node.host import mounts
-from node.plugins.sockets import open_channel
-from node.runtime.interface import ContainerSpec, Device, Mount
-from node.status.nodestatus import Observer
 from steersman.types import Node
+from steersman_node.devices import deviceplugin_pb2 as pb
+from steersman_node.devices import podresources_pb2, podresources_pb2_grpc
+from steersman_node.host import mounts
+from steersman_node.plugins.sockets import open_channel
+from steersman_node.runtime.interface import ContainerSpec, Device, Mount
+from steersman_node.status.nodestatus import Observer
 from tests.integration.agent.conftest import Host, Plane, eventually
 from tests.support.device_plugin import RESOURCE, Plugin, register
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from control.member import bootstrap
-from control.ranges.dualstack import Ipv6Ranges
 from steersman.types import Node, Pod
 from steersman_common.network.ipfamilies import family_of
+from steersman_control.member import bootstrap
+from steersman_control.ranges.dualstack import Ipv6Ranges
 from tests.support.patience import until
 
 

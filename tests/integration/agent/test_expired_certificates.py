@@ -13,20 +13,20 @@ import pytest
 from click.testing import CliRunner
 from prometheus_client import CollectorRegistry
 
-from control.ca import files, node_keys
-from control.ca.certificates import server_names
-from control.ca.identity import holder_of
-from control.ca.users import UserRecords
-from control.member.certificate import ServingCertificate
-from control.member.pki import pki as pki_commands
-from control.store.interface import Cause, Delete, Txn
-from node.controlplane import credentials
-from node.controlplane.credentials import Identity, IdentityFile, JoinError
-from node.controlplane.enrolment import Enrolment
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig, ConfigError
 from steersman.transport import GrpcTransport
 from steersman.types import Node
+from steersman_control.ca import files, node_keys
+from steersman_control.ca.certificates import server_names
+from steersman_control.ca.identity import holder_of
+from steersman_control.ca.users import UserRecords
+from steersman_control.member.certificate import ServingCertificate
+from steersman_control.member.pki import pki as pki_commands
+from steersman_control.store.interface import Cause, Delete, Txn
+from steersman_node.controlplane import credentials
+from steersman_node.controlplane.credentials import Identity, IdentityFile, JoinError
+from steersman_node.controlplane.enrolment import Enrolment
 from tests.support.hostclock import HostClock
 
 NAME = "node-1"
@@ -62,7 +62,7 @@ async def test_a_node_that_was_off_runs_pods_again_without_a_token(plane: Any, s
 async def test_a_running_agent_renews_once_the_control_plane_is_back(
     plane: Any, stopped: Any, until: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node.controlplane.enrolment.START_DEADLINE_S", 0.0)
+    monkeypatch.setattr("steersman_node.controlplane.enrolment.START_DEADLINE_S", 0.0)
     IdentityFile(stopped.data).save(expired(plane, stopped.identity))
     await plane.resign()
     await stopped.start(token="")

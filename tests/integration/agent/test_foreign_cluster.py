@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from control.ca.files import create_ca, create_member
 from steersman.clock import ManualClock
 from steersman.types import Node
+from steersman_control.ca.files import create_ca, create_member
 from tests.support.patience import until
 
 REFUSAL = "belongs to a different cluster"

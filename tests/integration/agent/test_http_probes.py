@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from node.pods import probes
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe
+from steersman_node.pods import probes
 from tests.support.fake_runtime import FakeRuntime
 
 OK = b"HTTP/1.1 200 OK\r\n"

@@ -15,22 +15,22 @@ import aiohttp
 import grpc.aio
 import pytest
 
-from control.api import kubeletaccess
-from control.api.authentication.authenticator import Authenticator
-from control.api.authorization import ClusterAuthorizer
-from node.controlplane import imagetracker
-from node.host import mounts
-from node.kubeletapi import certificate, server
-from node.runtime.client import Containerd
-from node.runtime.images import peers, unpack
-from node.runtime.images.imagecache import ImageCache
-from node.runtime.images.pull import Images
-from node.runtime.images.sources import PullSettings
-from node.runtime.interface import ImageUser, PullSecret, RegistryAuth, RuntimeFailure
 from steersman.types import Node
 from steersman_common.images.platforms import Platform
 from steersman_common.transport import httpserver
 from steersman_common.wellknown import CONTROL_PLANE_LABEL
+from steersman_control.api import kubeletaccess
+from steersman_control.api.authentication.authenticator import Authenticator
+from steersman_control.api.authorization import ClusterAuthorizer
+from steersman_node.controlplane import imagetracker
+from steersman_node.host import mounts
+from steersman_node.kubeletapi import certificate, server
+from steersman_node.runtime.client import Containerd
+from steersman_node.runtime.images import peers, unpack
+from steersman_node.runtime.images.imagecache import ImageCache
+from steersman_node.runtime.images.pull import Images
+from steersman_node.runtime.images.sources import PullSettings
+from steersman_node.runtime.interface import ImageUser, PullSecret, RegistryAuth, RuntimeFailure
 from tests.integration.agent.conftest import Host, eventually
 from tests.integration.registries import MockRegistry, index_of, noisy_image
 from tests.integration.runtime.conftest import Containerd as Daemon

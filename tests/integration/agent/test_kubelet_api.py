@@ -12,16 +12,16 @@ from typing import Any
 import aiohttp
 import pytest
 
-from control.api import kubeletaccess
-from control.api.authentication.authenticator import Authenticator
-from control.api.authentication.tokens import StaticTokens
-from control.api.authorization import ClusterAuthorizer
-from control.ca.identity import holder_of
-from control.ca.users import UserRecord, UserRecords
-from node.kubeletapi import certificate, server
 from steersman.types import Node
 from steersman_common.transport import httpserver
 from steersman_common.wellknown import CONTROL_PLANE_LABEL
+from steersman_control.api import kubeletaccess
+from steersman_control.api.authentication.authenticator import Authenticator
+from steersman_control.api.authentication.tokens import StaticTokens
+from steersman_control.api.authorization import ClusterAuthorizer
+from steersman_control.ca.identity import holder_of
+from steersman_control.ca.users import UserRecord, UserRecords
+from steersman_node.kubeletapi import certificate, server
 from tests.integration.agent.conftest import Host, Plane, eventually
 
 RBAC = "rbac.authorization.k8s.io"

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from node.controlplane.session import ControlPlane
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1.streams_pb2 import LogsRequest, StreamFrame
+from steersman_node.controlplane.session import ControlPlane
 
 FOLLOW = LogsRequest(namespace="default", pod="web", follow=True)
 
@@ -19,7 +19,7 @@ FOLLOW = LogsRequest(namespace="default", pod="web", follow=True)
 @pytest.fixture
 async def log(plane: Any, host: Any, until: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Any]:
     """A followed log whose first line has arrived."""
-    monkeypatch.setattr("node.controlplane.openstreams.CHECK_PERIOD_S", 0.01)
+    monkeypatch.setattr("steersman_node.controlplane.openstreams.CHECK_PERIOD_S", 0.01)
     await plane.run_pod("web")
     await until(lambda: plane.ready("web"))
     await write(host, "one\n")
@@ -35,7 +35,7 @@ def route(plane: Any, request: pytest.FixtureRequest, monkeypatch: pytest.Monkey
         plane.advertised = f"localhost:{plane.port}"
         monkeypatch.setattr(ControlPlane, "dial", lambda self: self._search.next([plane.address]))
     if request.param == "the session's connection":
-        monkeypatch.setattr("node.controlplane.streamchannel._has_session", lambda *_: asyncio.Event().wait())
+        monkeypatch.setattr("steersman_node.controlplane.streamchannel._has_session", lambda *_: asyncio.Event().wait())
 
 
 async def write(host: Any, text: str) -> None:

@@ -17,8 +17,8 @@ import pytest
 from dbus_fast import Message, MessageType, Variant
 from dbus_fast.aio import MessageBus
 
-from node.pressure.logind import DROP_IN, Logind
-from node.pressure.shutdown import InhibitorError
+from steersman_node.pressure.logind import DROP_IN, Logind
+from steersman_node.pressure.shutdown import InhibitorError
 from tests.support.patience import PATIENCE_S, until
 
 LOGIND = ("org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager")

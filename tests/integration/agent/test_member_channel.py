@@ -5,9 +5,9 @@ from __future__ import annotations
 import grpc.aio
 import pytest
 
-from control.ca.certificates import CertificateAuthority
-from node.controlplane import credentials
 from steersman.clock import SystemClock
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_node.controlplane import credentials
 
 
 @pytest.mark.parametrize(("holder", "code"), [("member", "UNIMPLEMENTED"), ("node", "UNAVAILABLE")])

@@ -6,8 +6,8 @@ import ipaddress
 
 import pytest
 
-from control.store.interface import Put, Txn
 from steersman.types import Node
+from steersman_control.store.interface import Put, Txn
 from tests.support.patience import until
 
 RESTORED_RANGE = "10.244.7.0/24"

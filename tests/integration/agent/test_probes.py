@@ -13,14 +13,14 @@ import grpc.aio
 import pytest
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 
-from node.metrics import NodeMetrics
-from node.metrics.host import Host
-from node.metrics.pages import Pages, PageSources
-from node.metrics.usage import Reader, Size
-from node.pods.probes import Target, check, notify
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe
 from steersman_common.transport import httpserver
+from steersman_node.metrics import NodeMetrics
+from steersman_node.metrics.host import Host
+from steersman_node.metrics.pages import Pages, PageSources
+from steersman_node.metrics.usage import Reader, Size
+from steersman_node.pods.probes import Target, check, notify
 from tests.support.fake_runtime import FakeRuntime
 
 

@@ -8,13 +8,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from node.controlplane import credentials
-from node.controlplane.credentials import IdentityFile, JoinError
-from node.controlplane.enrolment import Enrolment
 from steersman.errors import ApiError
 from steersman.types import ConfigMap, Event, Node
 from steersman.types.meta import ObjectMeta
 from steersman.v1 import streams_pb2
+from steersman_node.controlplane import credentials
+from steersman_node.controlplane.credentials import IdentityFile, JoinError
+from steersman_node.controlplane.enrolment import Enrolment
 from tests.support.patience import PATIENCE_S
 
 
@@ -264,7 +264,7 @@ async def test_logs_and_exec_travel_through_the_leader(plane: Any, host: Any, un
 async def test_a_command_in_a_terminal_begins_with_the_terminals_size(
     plane: Any, host: Any, until: Any, monkeypatch: Any
 ) -> None:
-    monkeypatch.setattr("node.agent.relay.FIRST_SIZE_S", PATIENCE_S)
+    monkeypatch.setattr("steersman_node.agent.relay.FIRST_SIZE_S", PATIENCE_S)
     await plane.run_pod("web")
     await until(lambda: plane.ready("web"))
     async with plane.user() as user:

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from bench.slowlink import slow_link
-from node.controlplane.session import ControlPlane
 from steersman.v1 import streams_pb2
+from steersman_node.controlplane.session import ControlPlane
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +29,7 @@ async def test_a_transfer_does_not_end_the_session(slow_plane: Any, host: Any, u
     plane, output = slow_plane, bytes(1 << 20)
     await plane.run_pod("web")
     await until(lambda: plane.ready("web"))
-    caplog.set_level("INFO", "node.agent.agent")
+    caplog.set_level("INFO", "steersman_node.agent.agent")
     host.runtime.on_exec = lambda _container, _argv: (0, output, b"")
     async with plane.user() as user:
         stream = await user.exec(streams_pb2.ExecStart(namespace="default", pod="web", command=["cat"], stdout=True))

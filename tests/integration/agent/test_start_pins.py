@@ -1,6 +1,6 @@
 """A restarted agent removes the pins that its predecessor left during a container's start."""
 
-from node.volumes.pods.volumes import START_PINS
+from steersman_node.volumes.pods.volumes import START_PINS
 
 
 async def test_a_leftover_pin_of_a_running_pod_is_removed(plane, host, until):

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
 from steersman import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.transport import GrpcTransport, credentials
+from steersman_control.ca import files
 from tests.integration.processes import MemberProcess
 from tests.support.patience import PATIENCE_S, wait_until
 from tests.support.ports import free_ports

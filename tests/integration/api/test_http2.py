@@ -16,12 +16,12 @@ import httpx
 import pytest
 from h2.errors import ErrorCodes
 
-from control.api.rest.http2 import library
-from control.ca.files import PkiFolder
 from steersman.clock import SystemClock
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2
 from steersman_common.transport import http2library
+from steersman_control.api.rest.http2 import library
+from steersman_control.ca.files import PkiFolder
 from tests.support.http2 import connected
 from tests.support.patience import PATIENCE_S, wait_until
 

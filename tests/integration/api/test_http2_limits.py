@@ -14,9 +14,9 @@ import pytest
 from h2.errors import ErrorCodes
 from h2.settings import SettingCodes
 
-from control.api.limits import ALL_HEADERS_BYTES, HEADER_BYTES
-from control.api.rest.http2 import limits
-from control.api.rest.ui import FOLDER
+from steersman_control.api.limits import ALL_HEADERS_BYTES, HEADER_BYTES
+from steersman_control.api.rest.http2 import limits
+from steersman_control.api.rest.ui import FOLDER
 from tests.support.http2 import WIDE_WINDOW, connected, frame
 
 pytestmark = pytest.mark.slow

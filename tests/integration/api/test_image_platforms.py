@@ -13,7 +13,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab import images
 from steersman.config import ClusterConfig
 from steersman_cli.compose.releases.builds import build_images, unbuilt
 from steersman_cli.images import buildah
@@ -23,6 +22,7 @@ from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.dockerfile.request import Request
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
+from steersman_lab import images
 from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.images.stored import stored_manifests
 from tests.e2e import dockerengine

@@ -11,13 +11,13 @@ from contextlib import suppress
 
 import pytest
 
-from lab import images as made
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman_cli.images import bases, copying
 from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
+from steersman_lab import images as made
 from steersman_storage.images import transfer
 from steersman_storage.images.archives import ArchiveWriter, opened
 from steersman_storage.images.cluster_registry import ClusterRegistry

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from installer import agent, announcement, packing, steps, upgrade, upgradeorder
-from installer.host import MIN_REQUEST_TIMEOUT_S, Host, InstallError, Layout
-from node.controlplane.credentials import Identity, IdentityFile, new_key
 from steersman import Client
 from steersman.version import VERSION
 from steersman_common.annotations import AGENT_RESTARTED_AT
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_installer import agent, announcement, packing, steps, upgrade, upgradeorder
+from steersman_installer.host import MIN_REQUEST_TIMEOUT_S, Host, InstallError, Layout
+from steersman_node.controlplane.credentials import Identity, IdentityFile, new_key
 from tests.support.patience import wait_until
 
 NAME = "worker"
@@ -71,7 +71,7 @@ def test_a_node_may_catch_up_with_the_members(host: Host) -> None:
 
 def test_needrestarts_announcement_lasts_until_the_node_is_ready(host: Host, control, monkeypatch) -> None:
     monkeypatch.setattr(agent, "readiness_problem", lambda *_: "")
-    monkeypatch.setattr("installer.services.properties", lambda _: {"NRestarts": "0"})
+    monkeypatch.setattr("steersman_installer.services.properties", lambda _: {"NRestarts": "0"})
     with Client(control.client) as admin:
         announcement.run(host, "make")
         assert AGENT_RESTARTED_AT in admin.get("nodes", NAME)["metadata"]["annotations"]

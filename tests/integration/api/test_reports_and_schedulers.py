@@ -3,10 +3,10 @@
 import gzip
 from pathlib import Path
 
-from control.simulation.replay import Replay
 from steersman import AsyncClient
 from steersman._policyfile import policy_functions
 from steersman.v1 import simulation_pb2 as pb
+from steersman_control.simulation.replay import Replay
 from tests.integration.api.conftest import ControlPlane
 from tests.support.objects import pod
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
-from control.member.backups import DIRECTORY as SNAPSHOTS
 from steersman.errors import ApiError
 from steersman.v1 import encryption_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.ca import files
+from steersman_control.member.backups import DIRECTORY as SNAPSHOTS
 from tests.integration.api.conftest import ControlPlane
 from tests.integration.processes import steer_control
 from tests.support.patience import PATIENCE_S

@@ -15,11 +15,11 @@ from google.protobuf import message_factory
 from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
-from control.api import forwarding_pb2
-from control.sessions import relay_pb2
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2, encryption_pb2, node_pb2, objects_pb2, streams_pb2
 from steersman_common.wellknown import NODE_USER_PREFIX
+from steersman_control.api import forwarding_pb2
+from steersman_control.sessions import relay_pb2
 from tests.support.patience import PATIENCE_S
 
 MODULES = (objects_pb2, cluster_pb2, encryption_pb2, streams_pb2, node_pb2, forwarding_pb2, relay_pb2)

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 PROGRAM = """
 import sys
-sys.modules.update(dict.fromkeys(["control", "steersman_servers", "steersman_common", "aiohttp", "uvloop"]))
+sys.modules.update(dict.fromkeys(["steersman_control", "steersman_common", "aiohttp", "uvloop"]))
 from steersman.controller import controller, run
 from steersman.models import ConfigMap
 

@@ -21,10 +21,10 @@ pytestmark = pytest.mark.slow
 
 def _run_with_faults(*arguments: Any) -> None:
     """Be a member that misbehaves on objects and selectors with certain names."""
-    from control.api.selection import Selection
-    from control.controllers.framework.runtime import ControllerRuntime
-    from control.controllers.workloads import statefulset
-    from control.watchdog import WATCHDOG
+    from steersman_control.api.selection import Selection
+    from steersman_control.controllers.framework.runtime import ControllerRuntime
+    from steersman_control.controllers.workloads import statefulset
+    from steersman_control.watchdog import WATCHDOG
 
     def misbehave(name: str, place: str) -> None:
         if name == f"kills-{place}":

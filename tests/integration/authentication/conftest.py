@@ -11,10 +11,10 @@ import pytest
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from control.ca import files
-from control.ca.service_account_keys import ServiceAccountKeys
-from control.config.member import OidcConfig
 from steersman.clock import SystemClock
+from steersman_control.ca import files
+from steersman_control.ca.service_account_keys import ServiceAccountKeys
+from steersman_control.config.member import OidcConfig
 from tests.integration.served import InProcessCluster, Rest
 from tests.support.ports import free_ports
 

@@ -15,11 +15,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from control.ca.identity import Caller
-from node.state.tokens import times
 from steersman import ApiError, AsyncClient
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import objects_pb2_grpc
+from steersman_control.ca.identity import Caller
+from steersman_node.state.tokens import times
 from tests.support.patience import until
 
 REVIEW = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview"}

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from control.ca import files
+from steersman_control.ca import files
 
 
 def test_keys_that_root_rotates_belong_to_the_owner_of_the_ca_key(tmp_path: Path) -> None:

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from control.api.audit.sink import DROPPED_EVENTS, AuditLog, Rotation
 from steersman.clock import ManualClock
+from steersman_control.api.audit.sink import DROPPED_EVENTS, AuditLog, Rotation
 
 
 def lines(path: Path) -> list[int]:

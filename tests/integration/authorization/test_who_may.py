@@ -15,10 +15,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from control.ca import files
 from steersman import ApiError
 from steersman.clock import SystemClock
 from steersman.simulation import simulate
+from steersman_control.ca import files
 from tests.integration.api.conftest import ControlPlane
 from tests.peers.kubectl.versions import chosen
 from tests.support.copies import quick_steer

@@ -11,8 +11,8 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from control.promql.confinement import confine
-from control.promql.literals import QueryError
+from steersman_control.promql.confinement import confine
+from steersman_control.promql.literals import QueryError
 from tests.integration.autoscale.recorded import NAMES, NOW, PROMETHEUS_3, QUERIES, SEED, Queries, result, serve
 
 pytestmark = pytest.mark.slow

@@ -9,8 +9,8 @@ import logging
 import pytest
 from aiohttp import web
 
-from control.autoscale.steps import CONDITION, Step
 from steersman_common.prometheusconnection import NAME, PROBE_PATH, secret
+from steersman_control.autoscale.steps import CONDITION, Step
 from tests.integration.autoscale.applications import CUSTOM, EXTERNAL, PREFIX, SECRETS, autoscale, total
 from tests.integration.served import InProcessCluster
 from tests.support.ports import free_ports

@@ -7,13 +7,13 @@ import datetime as dt
 import aiohttp
 import pytest
 
-from control.autoscale.prometheus import ownquery
-from control.autoscale.prometheus.rules import Configuration
-from control.autoscale.prometheus.source import Prometheus
-from control.autoscale.steps import Step, StepError
-from control.promql.annotations import PREFIX as ANNOTATION
 from steersman.clock import rfc3339
 from steersman_common.nodes.recovery import RECOVERED_OUTAGE
+from steersman_control.autoscale.prometheus import ownquery
+from steersman_control.autoscale.prometheus.rules import Configuration
+from steersman_control.autoscale.prometheus.source import Prometheus
+from steersman_control.autoscale.steps import Step, StepError
+from steersman_control.promql.annotations import PREFIX as ANNOTATION
 from tests.integration.autoscale.applications import EXTERNAL, PREFIX, autoscale
 
 pytestmark = pytest.mark.slow

@@ -15,10 +15,10 @@ from contextlib import suppress
 import aiohttp
 import pytest
 
-from control.autoscale.prometheus.rules import Configuration
-from control.autoscale.prometheus.source import Prometheus
-from control.autoscale.steps import StepError
 from steersman.selectors import Requirement, Selector
+from steersman_control.autoscale.prometheus.rules import Configuration
+from steersman_control.autoscale.prometheus.source import Prometheus
+from steersman_control.autoscale.steps import StepError
 from tests.integration.autoscale.applications import PREFIX
 
 pytestmark = pytest.mark.slow

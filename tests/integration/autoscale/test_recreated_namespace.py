@@ -11,15 +11,15 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from control.api.metrics.traffic import request_rates
-from control.autoscale.prometheus.rules import Configuration
-from control.autoscale.prometheus.source import Prometheus
-from control.autoscale.steps import StepError
-from control.promql.confinement import confine
-from control.promql.history import Start, cut
-from control.promql.literals import QueryError
 from steersman.clock import rfc3339
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
+from steersman_control.api.metrics.traffic import request_rates
+from steersman_control.autoscale.prometheus.rules import Configuration
+from steersman_control.autoscale.prometheus.source import Prometheus
+from steersman_control.autoscale.steps import StepError
+from steersman_control.promql.confinement import confine
+from steersman_control.promql.history import Start, cut
+from steersman_control.promql.literals import QueryError
 from tests.integration.autoscale.recorded import NAMES, NOW, PROMETHEUS_3, QUERIES, SEED, Queries, result, serve
 
 pytestmark = pytest.mark.slow

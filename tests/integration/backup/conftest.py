@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.volumes.transfer import changes
+from steersman_node.host import mounts
+from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.repository.restic import PASSWORD_VARIABLES, Restic
 from tests.integration.backup.layered import RECENT_S
 from tests.integration.volumes.conftest import detach_images

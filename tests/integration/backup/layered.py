@@ -19,11 +19,11 @@ from unittest.mock import Mock
 
 import msgspec
 
-from node.volumes.records import staging
-from node.volumes.transfer import changes
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman_common.backups.retention import Retention
+from steersman_node.volumes.records import staging
+from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.contents import catalog, layers, smallarchives
 from steersman_storage.backup.pruning import pruning
 from steersman_storage.backup.repository.restic import Restic

@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import shutil
 
-from control.member.member import Member
-from control.store import recovery
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
+from steersman_control.member.member import Member
+from steersman_control.store import recovery
 from tests.integration.served import CLOCK, InProcessCluster
 from tests.support.patience import PATIENCE_S
 from tests.support.restic import create_repository

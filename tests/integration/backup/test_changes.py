@@ -13,15 +13,15 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.diskimages import diskimage, loopdevices
-from node.volumes.files import ownership
-from node.volumes.records import provisioned
-from node.volumes.transfer import changes
 from steersman_common.volumes import local, stamps
 from steersman_common.volumes.room import Space
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.diskimages import diskimage, loopdevices
+from steersman_node.volumes.files import ownership
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.repository.restic import Restic
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.volumes.transfers import TransferHost

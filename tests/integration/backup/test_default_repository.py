@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from control.member.backupjobs import settings
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.framework.session import Session
 from steersman_cli.main import steer as steer_command
+from steersman_control.member.backupjobs import settings
 from tests.integration.backup.scheduled import PASSWORD, Scheduled
 from tests.integration.served import InProcessCluster
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from node.volumes.transfer import changes
 from steersman_cli.main import steer as steer_command
+from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.repository.restic import Restic
 from tests.integration.backup.layered import Volume, describe

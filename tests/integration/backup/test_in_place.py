@@ -10,14 +10,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.copying import freezing
-from node.volumes.transfer import changes
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman_common.volumes import inplace
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.copying import freezing
+from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.repository.restic import Restic
 from tests.integration.backup.layered import Volume, change, describe
 from tests.integration.volumes.transfers import Start, TransferHost

@@ -14,7 +14,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.volumes.transfer import volumecopy
+from steersman_node.volumes.transfer import volumecopy
 from steersman_storage.backup.contents import catalog, layers
 from steersman_storage.backup.pruning import erasure
 from steersman_storage.backup.repository.restic import BackupError, LockedError, Restic

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from prometheus_client import CollectorRegistry
 
-from control.images.names import NamedImage
-from control.member import backups
-from control.store.encryption import key_ids_on_disk
 from steersman import snapshots
 from steersman.clock import ManualClock
 from steersman.v1 import cluster_pb2
+from steersman_control.images.names import NamedImage
+from steersman_control.member import backups
+from steersman_control.store.encryption import key_ids_on_disk
 from tests.integration.served import InProcessCluster
 
 HOUR = 3600

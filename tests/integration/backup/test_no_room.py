@@ -13,11 +13,11 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from lab import cgroups
-from node.volumes.transfer import export, streams, volumecopy
 from steersman.types import Pod
 from steersman_common.volumes.listing import Volume
 from steersman_common.volumes.room import Space
+from steersman_lab import cgroups
+from steersman_node.volumes.transfer import export, streams, volumecopy
 from steersman_storage.backup.contents import catalog, layers
 from steersman_storage.backup.contents.selection import Group
 from steersman_storage.backup.repository.restic import Restic

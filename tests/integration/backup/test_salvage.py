@@ -22,7 +22,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.volumes.transfer import changes
+from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.contents import catalog, layers
 from steersman_storage.backup.contents.catalog import DamagedError, Stream
 from steersman_storage.backup.repository.restic import BackupError, Restic

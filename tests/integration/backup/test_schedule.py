@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from control.member.backupjobs import settings
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
 from steersman_common.backups.retention import KEEP_ALL
+from steersman_control.member.backupjobs import settings
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.repository import restic as restic_module
 from steersman_storage.backup.repository.restic import LockedError, Restic

@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.volumes.transfer import changes, streams
 from steersman_common.kubelet.sources import ConfigError
+from steersman_node.volumes.transfer import changes, streams
 from steersman_storage.backup.contents import layers
 from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.saving import incremental

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from node.volumes.transfer import changes
 from steersman_common.volumes import archives, stamps
+from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.restoring import comparison
 from steersman_storage.backup.salvaging import survivors
 from steersman_storage.backup.salvaging.survivors import Gap

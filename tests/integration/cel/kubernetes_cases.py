@@ -9,12 +9,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from control import cel
-from control.cel import authorizer
-from control.cel.values import NONE, Optional
-from control.registry.custom.rules import Rules, compile_rules
-from control.registry.custom.schema import StructuralSchema
-from control.registry.fielderrors import ErrorList
+from steersman_control import cel
+from steersman_control.cel import authorizer
+from steersman_control.cel.values import NONE, Optional
+from steersman_control.registry.custom.rules import Rules, compile_rules
+from steersman_control.registry.custom.schema import StructuralSchema
+from steersman_control.registry.fielderrors import ErrorList
 from tests.integration.cel.gotables import is_known, read_table
 from tests.integration.cel.outcomes import Outcome
 

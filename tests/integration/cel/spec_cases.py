@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from control import cel
-from control.cel import types
-from control.cel.values import UInt
+from steersman_control import cel
+from steersman_control.cel import types
+from steersman_control.cel.values import UInt
 from tests.integration.cel import textproto
 from tests.integration.cel.outcomes import Outcome
 from tests.integration.cel.textproto import Message

@@ -11,10 +11,10 @@ from typing import Any, Literal
 import pytest
 from msgspec.structs import replace
 
-from control.registry import REGISTRY
 from steersman import ApiError, Cache, types
 from steersman import models as m
 from steersman.models.events_v1 import Event
+from steersman_control.registry import REGISTRY
 from tests.integration.clients.conftest import sdk_client
 from tests.support.kinds import EXAMPLES, VOLUME, example_of
 from tests.support.roundtrip import check_round_trip

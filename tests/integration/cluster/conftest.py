@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
 from steersman import AsyncClient
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
+from steersman_control.ca import files
 from tests.integration.processes import MemberProcess, steer_control
 from tests.support.copies import quick_steer
 from tests.support.patience import PATIENCE_S, Backoff

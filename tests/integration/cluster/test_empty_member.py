@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from control.member.pki import pki as pki_command
+from steersman_control.member.pki import pki as pki_command
 from tests.support.imports import UNWANTED
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
@@ -17,9 +17,9 @@ from tests.support.ports import free_ports
 pytestmark = pytest.mark.slow
 
 MEMBER = """
-import atexit, sys, steersman_servers
+import atexit, sys, steersman_control.main
 atexit.register(lambda: print(*sys.modules))
-steersman_servers.steer_control()
+steersman_control.main.main()
 """
 LAST_STEP = "created GatewayClass"
 
@@ -41,5 +41,5 @@ def test_a_leader_that_has_created_the_default_objects_has_loaded_no_optional_fe
             member.terminate()
         loaded = set(member.communicate(timeout=PATIENCE_S)[0].split())
 
-    assert "control.scheduler.service" in loaded
-    assert not loaded.intersection(UNWANTED["control.main, control.member.member"])
+    assert "steersman_control.scheduler.service" in loaded
+    assert not loaded.intersection(UNWANTED["steersman_control.main, steersman_control.member.member"])

@@ -10,10 +10,10 @@ import pytest
 from bench.crowd import count_lost_nodes, scaled
 from bench.hollow import HollowNode
 from bench.hollowsession import HollowSession, Record
-from control.ca.files import PkiFolder
-from node.controlplane.credentials import new_key
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.v1 import node_pb2, node_pb2_grpc
+from steersman_control.ca.files import PkiFolder
+from steersman_node.controlplane.credentials import new_key
 from tests.support.patience import PATIENCE_S
 
 pytestmark = pytest.mark.slow
@@ -24,7 +24,9 @@ ELECTION_TICKS = 80  # 4 s: on a busy machine, an unplanned election would move 
 
 
 async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(world, monkeypatch) -> None:
-    monkeypatch.setattr("node.controlplane.session.SILENT_HEARTBEATS", 60)  # agents must outwait a slow election
+    monkeypatch.setattr(
+        "steersman_node.controlplane.session.SILENT_HEARTBEATS", 60
+    )  # agents must outwait a slow election
 
     def start(name: str) -> None:
         world.member(name).start("--initial-cluster", world.initial(*NAMES), *FLAGS, election_ticks=ELECTION_TICKS)

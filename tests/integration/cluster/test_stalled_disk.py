@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from control.raft.files import OsFile
 from steersman.v1 import cluster_pb2
 from steersman_common.checks import elections
+from steersman_control.raft.files import OsFile
 from tests.integration.cluster.conftest import MemberProcesses
 from tests.support.patience import PATIENCE_S
 

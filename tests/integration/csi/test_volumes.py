@@ -15,19 +15,6 @@ import grpc
 import msgspec
 import pytest
 
-from node.host import mounts
-from node.host.isolation import in_thread
-from node.plugins.watcher import PluginWatcher
-from node.podspec.surroundings import Surroundings
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.csi.driver import Capability, Drivers, query_driver, with_current_limit
-from node.volumes.csi.manager import CSIManager
-from node.volumes.csi.plugin import CSIPlugin
-from node.volumes.csi.records import Records
-from node.volumes.csi.registration import Registration
-from node.volumes.csi.teardown import Unstager
-from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
-from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.core import Container, Secret, VolumeMount
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
@@ -35,6 +22,19 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.volumemounts import resolve_mounts
 from steersman_common.process.cancellation import cancel_all
 from steersman_common.volumes.csi import attachment_name
+from steersman_node.host import mounts
+from steersman_node.host.isolation import in_thread
+from steersman_node.plugins.watcher import PluginWatcher
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.csi.driver import Capability, Drivers, query_driver, with_current_limit
+from steersman_node.volumes.csi.manager import CSIManager
+from steersman_node.volumes.csi.plugin import CSIPlugin
+from steersman_node.volumes.csi.records import Records
+from steersman_node.volumes.csi.registration import Registration
+from steersman_node.volumes.csi.teardown import Unstager
+from steersman_node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.support.csi_driver import EVERYTHING, Driver, Trouble
 from tests.support.patience import PATIENCE_S, until
 
@@ -474,7 +474,7 @@ def test_a_volume_that_was_detached_by_force_is_not_mounted_after_a_boot(node: A
     for point in mounts.mounts_below(one.root):
         mounts.unmount(point)
     (one.root / "csi").symlink_to("records")
-    monkeypatch.setattr("node.volumes.csi.manager.CONTROL_PLANE_TIMEOUT_S", 0.0)
+    monkeypatch.setattr("steersman_node.volumes.csi.manager.CONTROL_PLANE_TIMEOUT_S", 0.0)
     one.agent = CSIManager(
         "node-1",
         one.root,

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from control.ca.certificates import CertificateAuthority
 from steersman.clock import SystemClock
 from steersman.document import Document
+from steersman_control.ca.certificates import CertificateAuthority
 from tests.integration.served import InProcessCluster, Rest
 from tests.support.ports import free_ports
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.ingress.gateway.definitions import definitions
+from steersman_control.ingress.gateway.definitions import definitions
 from tests.integration.served import Answer, Rest
 
 GROUP = "/apis/gateway.networking.k8s.io/v1"

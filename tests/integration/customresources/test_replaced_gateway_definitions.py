@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from control.ingress.gateway.definitions import definitions
 from steersman import AsyncClient
 from steersman.document import Document
+from steersman_control.ingress.gateway.definitions import definitions
 from tests.integration.served import Answer, InProcessCluster, Rest
 
 API_VERSION = "gateway.networking.k8s.io/v1"

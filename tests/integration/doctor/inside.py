@@ -5,10 +5,10 @@ import sys
 from dataclasses import asdict, replace
 from pathlib import Path
 
-from lab import preflight
-from lab.topology import Topology
-from node.checks import addresses, cgroups, kernel, limits, resolver, servers, storage, system
 from steersman.clock import SystemClock
+from steersman_lab import preflight
+from steersman_lab.topology import Topology
+from steersman_node.checks import addresses, cgroups, kernel, limits, resolver, servers, storage, system
 
 machine = replace(system.read(), in_container=False)  # in a container, the fixes are for its host
 CHECKS = {

@@ -13,9 +13,6 @@ from unittest.mock import AsyncMock
 import grpc.aio
 import pytest
 
-from control.api.authentication import revocation
-from control.ca import files
-from control.ca.identity import Caller
 from steersman import config as configuration
 from steersman._causes import NOT_GRPC
 from steersman.client import AsyncClient
@@ -24,6 +21,9 @@ from steersman.errors import ApiError, Cause
 from steersman.transport import GrpcTransport
 from steersman.v1.cluster_pb2 import RevokeUserRequest
 from steersman_cli.doctor import cluster, endpoints, proxies
+from steersman_control.api.authentication import revocation
+from steersman_control.ca import files
+from steersman_control.ca.identity import Caller
 from tests.integration.served import InProcessCluster
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
@@ -31,13 +31,10 @@ from tests.support.ports import free_ports
 CLOCK = SystemClock()
 CLIENT_ONLY = f"""
 import sys
-sys.modules.update(dict.fromkeys(["cryptography", "aiohttp", "steersman_servers", "lab", "node", "net", "control"]))
-from steersman_cli.doctor import cluster, endpoints
-from steersman_cli import main
-from steersman_cli.commands.admin import doctor
-doctor.entry_points = lambda **_: ()
-cluster.STATUS_TIMEOUT_S = endpoints.TIMEOUT_S = {PATIENCE_S}
-main.main()
+sys.modules.update(dict.fromkeys(["cryptography", "aiohttp", "steersman_lab", "steersman_node", "steersman_net",
+"steersman_control"])) from steersman_cli.doctor import cluster, endpoints from steersman_cli import main from
+steersman_cli.commands.admin import doctor doctor.entry_points = lambda **_: () cluster.STATUS_TIMEOUT_S =
+endpoints.TIMEOUT_S = {PATIENCE_S} main.main()
 """
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from node.checks.kernel import FEATURES
+from steersman_node.checks.kernel import FEATURES
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs namespaces")
 STEER = Path(sys.executable).with_name("steer")
@@ -194,7 +194,7 @@ subprocess.run([sys.executable, *sys.argv[1:]])' $inside servers
 def test_a_stopped_lab_and_a_deleted_one():
     stopped, deleted = run(f"""
         mount -t tmpfs none /var/lib; export STEERSMAN_CONFIG=/run/config.yaml
-        python -c 'from lab import cluster, topology; from steersman import config
+        python -c 'from steersman_lab import cluster, topology; from steersman import config
 lab = topology.Topology("napping"); lab.directory.mkdir(parents=True); cluster.save(lab); config.save(cluster.access(lab))'
         doctor() {{ {STEER} doctor --only cluster -o json | tr -d '\\n'; echo; }}
         doctor; rm -r /var/lib/steersman/lab/napping; doctor

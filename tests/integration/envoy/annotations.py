@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.nginx.annotations import settings_of
-from control.ingress.nginx.values import Annotations
+from steersman_control.ingress.nginx.annotations import settings_of
+from steersman_control.ingress.nginx.values import Annotations
 from tests.unit.control.ingress.asking import ingress, rule
 
 # With these, every other annotation has an effect.

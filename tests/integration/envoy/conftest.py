@@ -15,16 +15,16 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from control.ingress import ingresses, joining, rules
-from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
-from node.envoy import process
-from node.envoy.manager import EnvoyManager
-from node.envoy.secrets import Pair
-from node.state.assignments import Assignments
 from steersman.clock import SystemClock
 from steersman.types import EndpointSlice, ObjectMeta, Secret, Service
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
+from steersman_control.ingress import ingresses, joining, rules
+from steersman_control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
+from steersman_node.envoy import process
+from steersman_node.envoy.manager import EnvoyManager
+from steersman_node.envoy.secrets import Pair
+from steersman_node.state.assignments import Assignments
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import aiohttp
 from prometheus_client.parser import text_string_to_metric_families
 
-from node.inspection import requests
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 from steersman_common.nodes.inspections import Url
+from steersman_node.inspection import requests
 from tests.integration.envoy.conftest import Node
 from tests.unit.control.ingress.asking import ingress, rule
 

@@ -13,10 +13,10 @@ from aiohttp import web
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
-from control.ingress import ingresses, joining, rules
-from node.envoy.waiting import HOLD_REFUSED_METRIC
 from steersman.types import Ingress
 from steersman_common.network.holding import HOLD_REQUESTS, MONITOR_PATHS
+from steersman_control.ingress import ingresses, joining, rules
+from steersman_node.envoy.waiting import HOLD_REFUSED_METRIC
 from tests.integration.envoy.conftest import Node
 from tests.support.patience import until
 from tests.support.ports import free_ports

@@ -15,10 +15,10 @@ import yaml
 from aiohttp import web
 from msgspec.structs import replace
 
-from control.ingress.controller import IngressController
-from node.envoy.secrets import Pair, self_signed
 from steersman.types import EndpointSlice
 from steersman.types.proxy import PORTS, ProxyPorts
+from steersman_control.ingress.controller import IngressController
+from steersman_node.envoy.secrets import Pair, self_signed
 from tests.integration.envoy.conftest import Node
 from tests.support.patience import PATIENCE_S
 from tests.unit.control.ingress.asking import rule

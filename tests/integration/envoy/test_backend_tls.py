@@ -6,10 +6,10 @@ import ssl
 import pytest
 from msgspec.structs import replace
 
-from node.envoy.secrets import self_signed
-from node.host.tls import load_key_pair
 from steersman.types import ConfigMap
 from steersman.types.proxy import BackendTLS
+from steersman_node.envoy.secrets import self_signed
+from steersman_node.host.tls import load_key_pair
 from tests.integration.envoy.conftest import named
 from tests.unit.control.ingress.asking import ingress, rule
 

@@ -18,12 +18,12 @@ import grpc.aio
 import pytest
 from aiohttp import web
 
-from node.envoy import process
-from node.envoy.secrets import Pair, self_signed
-from node.inspection import proxy
 from steersman.types import ConfigMap
 from steersman.types.proxy import LISTENER_HEADER
 from steersman_common.nodes.inspections import FindRoute, Url
+from steersman_node.envoy import process
+from steersman_node.envoy.secrets import Pair, self_signed
+from steersman_node.inspection import proxy
 from tests.integration.envoy.conftest import Node
 from tests.support.patience import PATIENCE_S, until
 from tests.support.ports import free_ports

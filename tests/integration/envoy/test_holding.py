@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 import grpc.aio
 import pytest
 
-from node.envoy.waiting import WAIT_SECONDS_METRIC, WAITING_METRIC
+from steersman_node.envoy.waiting import WAIT_SECONDS_METRIC, WAITING_METRIC
 from tests.integration.envoy.conftest import Node, named, upgrade
 from tests.integration.envoy.heldroutes import SITE, Site, digest, held, site_on
 from tests.support.patience import until

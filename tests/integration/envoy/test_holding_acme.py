@@ -6,9 +6,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from control.ingress.acme import orders
-from node.envoy.waiting import WAIT_SECONDS_METRIC
 from steersman.types.proxy import ASLEEP
+from steersman_control.ingress.acme import orders
+from steersman_node.envoy.waiting import WAIT_SECONDS_METRIC
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.heldroutes import held, site_on
 

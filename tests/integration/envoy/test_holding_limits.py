@@ -10,14 +10,14 @@ from collections.abc import AsyncIterator
 import grpc.aio
 import pytest
 
-from node.envoy import holding, waiting
-from node.envoy.bodies import MEASURE_PERIOD_S
-from node.envoy.waiting import MIB, Limit
-from node.inspection import requests
 from steersman.types import Secret
 from steersman.types.proxy import ASLEEP, STOPPED
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
 from steersman_common.nodes.inspections import Url
+from steersman_node.envoy import holding, waiting
+from steersman_node.envoy.bodies import MEASURE_PERIOD_S
+from steersman_node.envoy.waiting import MIB, Limit
+from steersman_node.inspection import requests
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.heldroutes import Site, digest, held, site_on
 from tests.support.patience import until

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from node.envoy.probes import Address, Outcome
-from node.envoy.serving import ConfigurationServer
 from steersman.clock import SystemClock
 from steersman.types.proxy import ProxyPorts
 from steersman_common.network.ingressproxy import USER
+from steersman_node.envoy.probes import Address, Outcome
+from steersman_node.envoy.serving import ConfigurationServer
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.heldroutes import SITE, Site, digest, held, site_on
 from tests.support.patience import until
@@ -66,7 +66,7 @@ async def test_request_does_not_wait_for_a_probe_that_times_out(site: Site) -> N
 
 
 async def test_silent_endpoint_does_not_delay_the_wake(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("node.envoy.probes.TIMEOUT_S", 3600)
+    monkeypatch.setattr("steersman_node.envoy.probes.TIMEOUT_S", 3600)
     await site.serve(held())
     await site.listen()
     with silent_port() as port:
@@ -82,7 +82,7 @@ async def test_timeout_of_a_replaced_pod_releases_no_request(site: Site, monkeyp
         probed.put_nowait(outcome)
         return await outcome
 
-    monkeypatch.setattr("node.envoy.probes._connect", connect)
+    monkeypatch.setattr("steersman_node.envoy.probes._connect", connect)
     await site.serve(held())
     request = site.send()
     await site.until_waiting(1)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import aiohttp
 import pytest
 
-from control.ingress import ingresses
-from control.ingress.nginx.annotations import settings_of
+from steersman_control.ingress import ingresses
+from steersman_control.ingress.nginx.annotations import settings_of
 from tests.integration.envoy.annotations import ENABLING, supported
 from tests.integration.envoy.conftest import Node, echo
 from tests.unit.control.ingress.asking import ingress, rule

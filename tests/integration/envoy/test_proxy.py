@@ -18,11 +18,11 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from net.view import OpenPort
-from node.envoy.clusters import cluster_name
-from node.envoy.secrets import self_signed
 from steersman.types import Ingress, Secret
 from steersman.types.proxy import Backend, BackendTLS, HeaderChanges, Route
+from steersman_net.view import OpenPort
+from steersman_node.envoy.clusters import cluster_name
+from steersman_node.envoy.secrets import self_signed
 from tests.integration.envoy.conftest import Node, echo, named
 from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.ingress.asking import ingress, rule
@@ -274,7 +274,7 @@ async def test_backend_protocol_grpc_proxies_a_unary_call(node: Node, session: a
 
 
 async def test_the_firewall_is_opened_only_for_ports_that_envoy_has(node: Node, monkeypatch) -> None:
-    monkeypatch.setattr("node.envoy.serving.REJECTED_RETRY_S", 0.2)
+    monkeypatch.setattr("steersman_node.envoy.serving.REJECTED_RETRY_S", 0.2)
     http, https = (OpenPort("TCP", node.ports[number]) for number in (80, 443))
     node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
     node.service("web", await node.backend(echo))

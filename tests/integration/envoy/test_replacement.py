@@ -18,10 +18,10 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from node.envoy import instance, process, replacement
-from node.envoy.program import bundled_envoy
 from steersman.types.proxy import HeaderChanges
 from steersman_common.network.ingressproxy import USER
+from steersman_node.envoy import instance, process, replacement
+from steersman_node.envoy.program import bundled_envoy
 from tests.integration.envoy.conftest import Node, named, upgrade
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import ingress, rule
@@ -74,7 +74,7 @@ async def no_request_fails(node: Node) -> AsyncIterator[None]:
 @pytest.fixture
 async def serving(node: Node, session: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch) -> Node:
     """A node whose Envoy serves an Ingress."""
-    monkeypatch.setattr("node.envoy.manager.CHECK_PERIOD_S", 0.1)
+    monkeypatch.setattr("steersman_node.envoy.manager.CHECK_PERIOD_S", 0.1)
     monkeypatch.setattr(replacement, "DRAIN_POLL_S", 0.2)
     node.service("web", await node.backend(named("web")))
     node.serve(ingress(rule("/")))
@@ -144,7 +144,10 @@ async def test_an_envoy_that_rejects_a_listener_leaves_the_old_one_serving(
 ) -> None:
     """The new Envoy runs as another user, so it cannot share the port."""
     old = serving.proxy.process.pid
-    monkeypatch.setattr("steersman_servers.command", lambda _name, _folder, _namespaces, _root, *command: list(command))
+    monkeypatch.setattr(
+        "steersman_node.envoy.process.module_command",
+        lambda _name, _folder, _namespaces, _root, *command: list(command),
+    )
     async with no_request_fails(serving):
         await upgrade(serving, monkeypatch)
         await until(lambda: serving.events, "the failure is reported")

@@ -10,8 +10,8 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from node.inspection import requests
 from steersman_common.nodes.inspections import Url
+from steersman_node.inspection import requests
 from tests.integration.envoy.conftest import Node, echo
 from tests.integration.envoy.counting import READY, SHOP, counts, send, send_own, until_ready
 from tests.support.patience import until

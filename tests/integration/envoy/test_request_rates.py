@@ -14,9 +14,9 @@ import pytest
 import yaml
 from aiohttp import web
 
-from control.insight.targets import Objects, groups
 from steersman.clock import SystemClock, rfc3339
 from steersman_common import prometheusconnection
+from steersman_control.insight.targets import Objects, groups
 from tests.integration.autoscale.applications import CUSTOM, EXTERNAL, SECRETS, total
 from tests.integration.envoy.conftest import Node
 from tests.integration.monitoring.scraped import local_configuration

@@ -13,14 +13,14 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from node.metrics import requests
-from node.metrics.requests import RequestReporter
 from steersman.clock import ManualClock
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import ProxyHost
 from steersman.v1 import node_pb2
 from steersman_common.network.holding import HOLD_REQUESTS, MONITOR_PATHS
 from steersman_common.network.proxymetrics import counted_objects
+from steersman_node.metrics import requests
+from steersman_node.metrics.requests import RequestReporter
 from tests.integration.envoy.conftest import Node, upgrade
 from tests.integration.envoy.counting import READY, SHOP, counts, send, send_own, until_ready
 from tests.support.patience import PATIENCE_S, until

@@ -7,8 +7,8 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from node.envoy import sandbox
-from node.envoy.program import bundled_envoy
+from steersman_node.envoy import sandbox
+from steersman_node.envoy.program import bundled_envoy
 from tests.integration.envoy.conftest import Node, echo
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import ingress, rule
@@ -27,8 +27,11 @@ def files_of(pid: int) -> Path:
 async def test_an_envoy_without_a_sandbox_is_reported(
     node: Node, session: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node.envoy.manager.CHECK_PERIOD_S", 0.1)
-    monkeypatch.setattr("steersman_servers.command", lambda _name, _folder, _namespaces, _root, *command: list(command))
+    monkeypatch.setattr("steersman_node.envoy.manager.CHECK_PERIOD_S", 0.1)
+    monkeypatch.setattr(
+        "steersman_node.envoy.process.module_command",
+        lambda _name, _folder, _namespaces, _root, *command: list(command),
+    )
     node.service("web", await node.backend(echo))
     node.serve(ingress(rule("/")))
     await node.until(session, lambda status, _: status == 200)
@@ -49,7 +52,7 @@ async def test_envoy_is_confined_and_can_reopen_its_log(
     assert not (files_of(process.pid) / "etc/passwd").exists()
     assert not node.events
 
-    monkeypatch.setattr("node.envoy.process.MAX_ACCESS_LOG_BYTES", -1)
+    monkeypatch.setattr("steersman_node.envoy.process.MAX_ACCESS_LOG_BYTES", -1)
     await process.rotate_log()
     monkeypatch.undo()
     await node.until(session, lambda status, _: status == 200, "/after-rotation", headers={"host": "new.example"})
@@ -62,7 +65,7 @@ async def test_envoy_is_confined_and_can_reopen_its_log(
 async def test_another_envoy_is_confined_too_and_reported_if_it_exits(
     node: Node, session: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr("node.envoy.manager.CHECK_PERIOD_S", 0.1)
+    monkeypatch.setattr("steersman_node.envoy.manager.CHECK_PERIOD_S", 0.1)
     node.proxy._program = program = tmp_path / "proxy"
     node.service("web", await node.backend(echo))
     node.serve(ingress(rule("/")))

@@ -11,8 +11,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from node.envoy.secrets import Pair
 from steersman_common.network import tracing
+from steersman_node.envoy.secrets import Pair
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.teams import A, B, Teams, two_teams
 from tests.support.patience import PATIENCE_S, until

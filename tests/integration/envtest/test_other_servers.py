@@ -10,9 +10,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from control.ca import files
-from control.ca.service_account_keys import ServiceAccountKeys
 from steersman.clock import SystemClock
+from steersman_control.ca import files
+from steersman_control.ca.service_account_keys import ServiceAccountKeys
 from tests.support.envtest import ControlPlane, create
 from tests.support.patience import wait_until
 

@@ -17,8 +17,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from control.ca import files
 from steersman.clock import SystemClock
+from steersman_control.ca import files
 
 NETWORK = "10.77.0."
 # The log to a snapshot and a little more, a segment in reserve, two snapshots: room, until it is filled.
@@ -57,7 +57,7 @@ class Host:
         self.disk_failed = self.switchboard.with_suffix(".fail").exists() or (self.disk / "filler").exists()
         argv = [
             *("ip", "netns", "exec", self.namespace, sys.executable),
-            *("-m", "control.main"),
+            *("-m", "steersman_control.main"),
             "run",
             *("--name", self.name),
             *("--data-dir", str(self.disk / "data")),

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from control.ca import files
 from steersman.clock import SystemClock
+from steersman_control.ca import files
 from tests.integration.processes import MemberProcess
 from tests.support.patience import PATIENCE_S, wait_until
 

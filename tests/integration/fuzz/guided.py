@@ -14,11 +14,11 @@ import atheris
 
 with atheris.instrument_imports(
     include=[
-        "control.cel",
-        "control.cron",
-        "control.ingress",
-        "control.api.rest",
-        "control.registry.custom",
+        "steersman_control.cel",
+        "steersman_control.cron",
+        "steersman_control.ingress",
+        "steersman_control.api.rest",
+        "steersman_control.registry.custom",
         "steersman",
     ]
 ):

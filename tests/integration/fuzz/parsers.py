@@ -12,18 +12,18 @@ from contextlib import suppress
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from control import cel, cron
-from control.api.rest import protobuf
-from control.api.rest.bodies import json_of_yaml
-from control.api.rest.streams.spdy import Spdy, SpdyError
-from control.cel.types import DYN
-from control.ingress import ingresses, joining
-from control.ingress.nginx import annotations
-from control.ingress.nginx.values import PREFIX
-from control.registry.custom import jsonpath
 from steersman import quantity, selectors
 from steersman.errors import ApiError
 from steersman.types.ingress import Ingress
+from steersman_control import cel, cron
+from steersman_control.api.rest import protobuf
+from steersman_control.api.rest.bodies import json_of_yaml
+from steersman_control.api.rest.streams.spdy import Spdy, SpdyError
+from steersman_control.cel.types import DYN
+from steersman_control.ingress import ingresses, joining
+from steersman_control.ingress.nginx import annotations
+from steersman_control.ingress.nginx.values import PREFIX
+from steersman_control.registry.custom import jsonpath
 
 CEL_BUDGET = 2_000
 NOW = dt.datetime(2026, 3, 28, 12, tzinfo=ZoneInfo("Europe/Berlin"))  # the day before the clocks change

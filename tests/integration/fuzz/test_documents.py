@@ -16,16 +16,16 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.registry import REGISTRY, Resource
-from control.registry.schemas import Schema
-from control.store.local import LocalStore
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.context import ApiContext
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.registry import REGISTRY, Resource
+from steersman_control.registry.schemas import Schema
+from steersman_control.store.local import LocalStore
 from tests.support.patience import PATIENCE_S
 
 EXAMPLES = int(os.environ.get("STEERSMAN_FUZZ_EXAMPLES", "40"))

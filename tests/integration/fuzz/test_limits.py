@@ -156,8 +156,8 @@ def test_the_metrics_of_a_custom_kind_go_with_its_definition(member: RestMember)
 
 def _run_with_faults(*arguments: Any) -> None:
     """Be a member whose StatefulSet controller has two faults that no limit covers."""
-    from control.controllers.workloads import statefulset
-    from control.watchdog import WATCHDOG
+    from steersman_control.controllers.workloads import statefulset
+    from steersman_control.watchdog import WATCHDOG
 
     def reconcile(view: statefulset.View, now: Any) -> Any:
         if view.stateful_set.name == "kills":

@@ -15,8 +15,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from control.api.rest.streams.spdy import header_block
-from control.api.rest.streams.spdy_dictionary import DICTIONARY
+from steersman_control.api.rest.streams.spdy import header_block
+from steersman_control.api.rest.streams.spdy_dictionary import DICTIONARY
 from tests.integration.fuzz import parsers
 from tests.support.steps import at_most_calls
 

@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.images import imagecache
-from node.runtime.images.imagecache import ImageCache
 from steersman_common.images.errors import RegistryError
+from steersman_node.runtime.images import imagecache
+from steersman_node.runtime.images.imagecache import ImageCache
 from tests.support.patience import wait_until
 
 SIZE = 1000
 STUCK_NODE = """
 import sys, pathlib
-from node.runtime.images import imagecache
+from steersman_node.runtime.images import imagecache
 imagecache.RESERVE_BYTES = 0
 def download(offset):
     yield b"a" * 400

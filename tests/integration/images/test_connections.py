@@ -6,7 +6,6 @@ import threading
 
 import pytest
 
-from control.insight.why.observe.pods.pulls import pull_advice
 from steersman_common.images import dialing
 from steersman_common.images.client import Client
 from steersman_common.images.errors import Cause, RegistryError
@@ -14,6 +13,7 @@ from steersman_common.images.hosts import Hosts
 from steersman_common.images.reference import parse
 from steersman_common.images.remote import RemoteImage
 from steersman_common.images.transport import Endpoint, Timeouts
+from steersman_control.insight.why.observe.pods.pulls import pull_advice
 from tests.integration.registries import MockProxy, MockRegistry, noisy_image
 
 IMAGE = noisy_image("connections")

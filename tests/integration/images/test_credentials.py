@@ -7,10 +7,10 @@ import os
 import pytest
 import yaml
 
-from node.pods import credentialproviders
-from node.pods.credentialproviders import ProviderError, load_providers
 from steersman.clock import ManualClock
 from steersman_common.images.logins import Credentials, lookup
+from steersman_node.pods import credentialproviders
+from steersman_node.pods.credentialproviders import ProviderError, load_providers
 
 API_VERSION = "credentialprovider.kubelet.k8s.io/v1"
 JO = {"username": "jo", "password": "secret"}

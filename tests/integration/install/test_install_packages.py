@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from installer import hostfacts
 from steersman_cli.machine import debian
+from steersman_installer import hostfacts
 
 APT_CONFIG = """
 Dir "{root}";

@@ -26,23 +26,6 @@ from unittest.mock import patch
 import click
 import msgspec
 
-from control.ca import files
-from control.ca.certificates import ca_hash
-from control.member.joining import has_log
-from installer import (
-    join,  # noqa: F401 - imported once, before the forks
-    packing,
-    setup,
-    uninstall,  # noqa: F401 - imported once, before the forks
-    units,
-    upgrade,  # noqa: F401 - imported once, before the forks
-)
-from installer.commands import cluster as cli
-from installer.commands import upgradecheck  # noqa: F401 - imported once, before the forks
-from installer.host import Host, InstallError, Layout
-from installer.settings import Settings
-from installer.units import AGENT, MEMBER
-from node.controlplane.credentials import Identity, IdentityFile
 from steersman._mergepatch import merge_patch
 from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError, not_found, unavailable
@@ -51,6 +34,23 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman.v1 import node_pb2
 from steersman_cli.framework.session import Session
 from steersman_cli.machine.jointokens import JoinToken
+from steersman_control.ca import files
+from steersman_control.ca.certificates import ca_hash
+from steersman_control.member.joining import has_log
+from steersman_installer import (
+    join,  # noqa: F401 - imported once, before the forks
+    packing,
+    setup,
+    uninstall,  # noqa: F401 - imported once, before the forks
+    units,
+    upgrade,  # noqa: F401 - imported once, before the forks
+)
+from steersman_installer.commands import cluster as cli
+from steersman_installer.commands import upgradecheck  # noqa: F401 - imported once, before the forks
+from steersman_installer.host import Host, InstallError, Layout
+from steersman_installer.settings import Settings
+from steersman_installer.units import AGENT, MEMBER
+from steersman_node.controlplane.credentials import Identity, IdentityFile
 from tests.interruptions import Result, run
 from tests.interruptions.steps import INJECTED, Injector
 
@@ -255,7 +255,7 @@ class Machine:
             "services.POLL_S": 0,
             "services.SystemClock": lambda: SimpleNamespace(monotonic=iter(range(0, 10**6, 50)).__next__),
         }.items():
-            patch(f"installer.{target}", replacement).start()
+            patch(f"steersman_installer.{target}", replacement).start()
 
     def _run(self, expected_error: str, name: str, *arguments: str) -> int:
         os.chdir(self.root)

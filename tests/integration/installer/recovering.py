@@ -18,20 +18,20 @@ from unittest.mock import Mock, patch
 import click
 import msgspec
 
-from control.ca.files import PkiFolder
-from control.member.joining import has_log
-from control.raft.messages import Membership, SnapshotMeta
-from control.store import recovery
-from control.store.interface import Cause, Put, Txn
-from control.store.mvcc import Mvcc
-from installer import restore
-from installer.commands import cluster as cli
-from installer.commands import recovery as recovery_cli
-from installer.host import InstallError
-from installer.peers import Peer
-from installer.units import MEMBER
 from steersman import snapshots
 from steersman.v1 import cluster_pb2 as pb
+from steersman_control.ca.files import PkiFolder
+from steersman_control.member.joining import has_log
+from steersman_control.raft.messages import Membership, SnapshotMeta
+from steersman_control.store import recovery
+from steersman_control.store.interface import Cause, Put, Txn
+from steersman_control.store.mvcc import Mvcc
+from steersman_installer import restore
+from steersman_installer.commands import cluster as cli
+from steersman_installer.commands import recovery as recovery_cli
+from steersman_installer.host import InstallError
+from steersman_installer.peers import Peer
+from steersman_installer.units import MEMBER
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.restoring.restore import Outcome
@@ -78,7 +78,7 @@ class RecoveringMachine(Machine):
 
     def install_fakes(self) -> None:
         super().install_fakes()
-        patch("installer.peers.running", self._running_peers).start()
+        patch("steersman_installer.peers.running", self._running_peers).start()
         patch.object(restore, "_restore_data", self._restore_data).start()
         cli.restore = recovery_cli.restore
         cli.recover = click.command("recover")(lambda: recovery_cli.recover(yes=True, timeout_s=300, output=""))

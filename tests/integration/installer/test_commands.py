@@ -12,14 +12,14 @@ from unittest.mock import patch
 
 import pytest
 
-from control.ca.certificates import server_names
-from control.ca.files import PkiFolder
-from installer import units, userconfig
-from installer.commands.upgradecheck import Checks
-from installer.host import Host
-from installer.units import AGENT, MEMBER
 from steersman_common.annotations import AGENT_RESTARTED_AT
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_control.ca.certificates import server_names
+from steersman_control.ca.files import PkiFolder
+from steersman_installer import units, userconfig
+from steersman_installer.commands.upgradecheck import Checks
+from steersman_installer.host import Host
+from steersman_installer.units import AGENT, MEMBER
 from tests.integration.installer.machine import ADDRESS, ISOLATED, NAME, OTHERS, SECOND_ADDRESS, Machine
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
 from tests.unit.installer.checks import LOST, checks, with_shrunk_volume

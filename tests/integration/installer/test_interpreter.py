@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from installer import interpreter, packing, release
-from installer.flags import Flags
-from installer.host import Host, InstallError, Layout, run
-from node.checks import python as doctor
 from steersman_common.checks.findings import Status
+from steersman_installer import interpreter, packing, release
+from steersman_installer.flags import Flags
+from steersman_installer.host import Host, InstallError, Layout, run
+from steersman_node.checks import python as doctor
 
 STDLIB = Path(sysconfig.get_path("stdlib"))
 NATIVE = packing.Platform.native()

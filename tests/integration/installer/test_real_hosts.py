@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from installer import hostfacts
-from node.volumes.copying.filecopy import COPY
+from steersman_installer import hostfacts
+from steersman_node.volumes.copying.filecopy import COPY
 from tests.support.units import as_installed_agent
 
 
@@ -42,7 +42,7 @@ def test_only_another_machine_counts_as_a_second_owner_of_the_address(is_another
     else:
         script += "ip link set peer up\n"
     script += 'until ip link show own | grep -q "state UP"; do sleep 0.05; done; exec "$@"'
-    probe = "from installer.hostfacts import *; print(other_owner('192.0.2.1', interfaces()))"
+    probe = "from steersman_installer.hostfacts import *; print(other_owner('192.0.2.1', interfaces()))"
     command = ["unshare", "--net", "--mount", "sh", "-ec", script, "sh", sys.executable, "-c", probe]
     assert subprocess.check_output(command, text=True).strip() == (peer_mac if is_another_machine else "")
 

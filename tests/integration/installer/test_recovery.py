@@ -10,16 +10,16 @@ from typing import Any
 
 import pytest
 
-from control.ca import files
-from control.ca.files import PkiFolder
-from control.member.joining import has_log
-from control.store import recovery
-from control.store.rebase import REVISION_GAP
-from installer import quorum, units
-from installer.host import InstallError
-from installer.peers import Peer
-from installer.units import MEMBER
 from steersman.v1 import cluster_pb2 as pb
+from steersman_control.ca import files
+from steersman_control.ca.files import PkiFolder
+from steersman_control.member.joining import has_log
+from steersman_control.store import recovery
+from steersman_control.store.rebase import REVISION_GAP
+from steersman_installer import quorum, units
+from steersman_installer.host import InstallError
+from steersman_installer.peers import Peer
+from steersman_installer.units import MEMBER
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS
 from tests.integration.installer.recovering import RecoveringMachine, status
 from tests.interruptions import Result, Scenario, interrupt_each_step

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from lab import cgroups, hosts, network
-from lab.topology import Host, Topology
 from steersman.clock import SystemEntropy
+from steersman_lab import cgroups, hosts, network
+from steersman_lab.topology import Host, Topology
 
 if os.geteuid() != 0:
     collect_ignore_glob = ["test_*"]
@@ -42,7 +42,7 @@ def parts() -> Iterator[Parts]:
         network.plug(topology, found.node)
         yield found
     finally:
-        from lab import cluster
+        from steersman_lab import cluster
 
         cluster.down(topology.name, lambda _: None)
         assert not cgroups.processes(topology.cgroup)

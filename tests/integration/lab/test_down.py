@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from lab import cgroups, cluster, hosts
-from node.volumes import layouts
+from steersman_lab import cgroups, cluster, hosts
+from steersman_node.volumes import layouts
 from tests.support.patience import wait_until
 
 # hosts outlive who started them: nobody holds on to their process objects

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from lab import cgroups, faults, hosts, images, network, registry_images
-from lab.balancer import write_routes
-from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, LabError
 from steersman_common.volumes.room import BOOT_ID, disk_id
+from steersman_lab import cgroups, faults, hosts, images, network, registry_images
+from steersman_lab.balancer import write_routes
+from steersman_lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, LabError
 from tests.support.patience import PATIENCE_S, wait_until
 from tests.support.ports import free_ports
 
@@ -141,7 +141,9 @@ def balancer_port(parts: Any, unused_port: int, tmp_path: Path) -> Iterator[int]
     """A balancer whose first member is nowhere and whose second is the registry."""
     file = tmp_path / "routes.json"
     write_routes(file, {f"127.0.0.1:{unused_port}": ["172.29.0.200:1", f"{REGISTRY_ADDRESS}:{REGISTRY_PORT}"]})
-    with subprocess.Popen([sys.executable, "-m", "lab.balancer", parts.topology.switch, str(file)]) as process:
+    with subprocess.Popen(
+        [sys.executable, "-m", "steersman_lab.balancer", parts.topology.switch, str(file)]
+    ) as process:
         yield unused_port
         process.kill()
 

@@ -20,8 +20,8 @@ from typing import Any
 
 from aiohttp import ClientError, ClientSession, web
 
-from monitoring.alertmanager import configuration, testalert, versions
-from monitoring.alertmanager.configuration import Notifications
+from steersman_monitoring.alertmanager import configuration, testalert, versions
+from steersman_monitoring.alertmanager.configuration import Notifications
 from tests.integration.monitoring.promtool import ROOT
 from tests.support.patience import PATIENCE_S
 

@@ -16,10 +16,10 @@ from pathlib import Path
 import yaml
 from aiohttp import web
 
-from monitoring import manifests
-from monitoring.alertmanager import failures
-from monitoring.alertmanager.configuration import Notifications
-from monitoring.settings import Settings
+from steersman_monitoring import manifests
+from steersman_monitoring.alertmanager import failures
+from steersman_monitoring.alertmanager.configuration import Notifications
+from steersman_monitoring.settings import Settings
 from tests.integration.monitoring.notified import INSTALLED, hurried, serving, unused_port, version_of
 
 INTERVAL = "200ms"

@@ -15,7 +15,7 @@ from typing import Any
 
 import yaml
 
-from monitoring.alertmanager.configuration import SUMMARY
+from steersman_monitoring.alertmanager.configuration import SUMMARY
 
 ROOT = Path(__file__).parents[3]
 RULES = ROOT / "monitoring" / "prometheus" / "rules"

@@ -19,14 +19,14 @@ from pathlib import Path
 
 import yaml
 
-from control.insight.targets import Objects, groups
-from monitoring.prometheus import configuration
-from net.plan import BRIDGE, TUNNEL, pod_link
-from node.metrics import cadvisor, resource
-from node.metrics.cgroups import Cgroup
-from node.metrics.host import Filesystem, Interface
-from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
-from node.runtime.interface import Container, ContainerKey
+from steersman_control.insight.targets import Objects, groups
+from steersman_monitoring.prometheus import configuration
+from steersman_net.plan import BRIDGE, TUNNEL, pod_link
+from steersman_node.metrics import cadvisor, resource
+from steersman_node.metrics.cgroups import Cgroup
+from steersman_node.metrics.host import Filesystem, Interface
+from steersman_node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
+from steersman_node.runtime.interface import Container, ContainerKey
 from tests.e2e.monitored.prometheus import Prometheus
 from tests.integration.monitoring.promtool import ROOT
 from tests.support.patience import wait_until

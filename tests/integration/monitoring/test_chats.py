@@ -2,8 +2,8 @@
 
 import pytest
 
-from monitoring.alertmanager import testalert
-from monitoring.alertmanager.configuration import Notifications
+from steersman_monitoring.alertmanager import testalert
+from steersman_monitoring.alertmanager.configuration import Notifications
 from tests.integration.monitoring.chats import chat
 from tests.integration.monitoring.notified import CURRENT, INSTALLED, alertmanager
 from tests.support.patience import until

@@ -7,10 +7,10 @@ import subprocess
 import pytest
 import yaml
 
-from monitoring.grafana import dashboards
-from monitoring.grafana.boards.network import HELD_ROUTE, PROXY_DOWN
-from monitoring.grafana.queries import NO_VALUE
-from monitoring.prometheus import configuration
+from steersman_monitoring.grafana import dashboards
+from steersman_monitoring.grafana.boards.network import HELD_ROUTE, PROXY_DOWN
+from steersman_monitoring.grafana.queries import NO_VALUE
+from steersman_monitoring.prometheus import configuration
 
 STATE = 'job="kube-state-metrics"'
 UP = {f"up{{{STATE}}}": "1x20"}

@@ -5,8 +5,8 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from monitoring.alertmanager.configuration import RECEIVER_ALERT, Notifications
 from steersman_cli.doctor import receivers
+from steersman_monitoring.alertmanager.configuration import RECEIVER_ALERT, Notifications
 from tests.integration.monitoring.notified import CURRENT, INSTALLED, inbox
 from tests.integration.monitoring.pod import running
 from tests.support.patience import until

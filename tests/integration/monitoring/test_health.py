@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY
+from steersman_monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY
 from tests.integration.monitoring.cases import CASES, CLAIM, FAILED_JOB, LEADER, MAIN, POD, ROUTE, RUNNING, STATEFUL_SET
 from tests.integration.monitoring.promtool import NEWEST, Series, Test, check, expect, firing, health, scenario
 

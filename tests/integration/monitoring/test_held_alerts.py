@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from monitoring.alertmanager.configuration import SUMMARY
+from steersman_monitoring.alertmanager.configuration import SUMMARY
 from tests.integration.monitoring.cases import CASES, CLAIM, EXPORTED, FAILED_JOB, LEADER, MAIN, POD, ROUTE
 from tests.integration.monitoring.promtool import Series, Test, check, expect, firing, health, scenario
 

@@ -8,10 +8,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.insight.health import cache
-from control.insight.state import Collector, HealthMetrics, health
-from control.registry import REGISTRY
 from steersman.document import Document
+from steersman_control.insight.health import cache
+from steersman_control.insight.state import Collector, HealthMetrics, health
+from steersman_control.registry import REGISTRY
 from tests.integration.monitoring.cases import CASES, LEADER
 from tests.integration.monitoring.promtool import ALERTING_FILES, Series, Test, check, expect, scenario
 from tests.support.nodestates import generated_nodes, node_with

@@ -5,8 +5,8 @@ import base64
 import pytest
 from aiohttp import ClientSession
 
-from monitoring.alertmanager import testalert
-from monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY, Notifications
+from steersman_monitoring.alertmanager import testalert
+from steersman_monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY, Notifications
 from tests.integration.monitoring.notified import alertmanager, inbox
 from tests.support.patience import until
 

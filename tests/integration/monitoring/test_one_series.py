@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 import pytest
 
-from control.insight.targets import Objects
 from steersman.document import Document
+from steersman_control.insight.targets import Objects
 from tests.e2e.monitored.prometheus import Prometheus
 from tests.integration.monitoring.scraped import CONTAINER_BYTES, POD_RECEIVED_BYTES, VERSION_3, scraping
 

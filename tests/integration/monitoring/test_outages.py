@@ -11,7 +11,7 @@ import random
 import pytest
 from aiohttp import ClientSession
 
-from monitoring.alertmanager.configuration import Notifications
+from steersman_monitoring.alertmanager.configuration import Notifications
 from tests.integration.monitoring.notified import CURRENT, INSTALLED, inbox
 from tests.integration.monitoring.pod import SITES, running
 from tests.support.patience import until

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from lab import monitoring
+from steersman_lab import monitoring
 
 
 def test_prometheus_takes_the_configuration_and_its_rules(tmp_path: Path) -> None:

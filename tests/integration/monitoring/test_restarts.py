@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from monitoring.alertmanager.configuration import PROMETHEUS_FLAGS
+from steersman_monitoring.alertmanager.configuration import PROMETHEUS_FLAGS
 from tests.e2e.monitored.prometheus import Prometheus
 from tests.integration.monitoring.cases import rules
 from tests.integration.monitoring.promtool import ALERTING_FILES, RULES, check, firing, health, scenario

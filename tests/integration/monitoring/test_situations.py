@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from monitoring.settings import NAMESPACE as MONITORING
+from steersman_monitoring.settings import NAMESPACE as MONITORING
 from tests.integration.monitoring.cases import CASES, EXPORTED
 from tests.integration.monitoring.promtool import DAY, Series, Test, check, expect, firing, health, scenario
 from tests.integration.monitoring.situations import ALWAYS, HPA, LEADER, NEVER, WEB

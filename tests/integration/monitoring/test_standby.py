@@ -6,11 +6,11 @@ import subprocess
 import pytest
 import yaml
 
-from monitoring import manifests, standby
-from monitoring.alertmanager import failures
-from monitoring.alertmanager.configuration import Notifications
-from monitoring.settings import Settings
 from steersman_cli.doctor.receivers import FAILURES
+from steersman_monitoring import manifests, standby
+from steersman_monitoring.alertmanager import failures
+from steersman_monitoring.alertmanager.configuration import Notifications
+from steersman_monitoring.settings import Settings
 
 NOTIFICATIONS = Notifications(("https://hooks.test",))
 INSTALLED = Settings(notifications=NOTIFICATIONS)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from control.api.metrics.traffic import rate_query
 from steersman_common.network.proxymetrics import REQUESTS_METRIC
+from steersman_control.api.metrics.traffic import rate_query
 from tests.integration.monitoring.promtool import Series, check, expect, scenario
 
 pytestmark = pytest.mark.suite("dashboard")

@@ -8,16 +8,16 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from monitoring import images, installation, removal
-from monitoring.alertmanager.configuration import Notifications
-from monitoring.alertmanager.integration import NotificationError
-from monitoring.manifests import NAMESPACE, Settings
-from monitoring.settings import RECORD, RECORD_KEY
 from steersman.testing import simulated_cluster
 from steersman.types import Deployment, Pod
 from steersman_cli.commands.admin.drain import drain_node
 from steersman_common import prometheusconnection
 from steersman_common.volumes import local as localvolumes
+from steersman_monitoring import images, installation, removal
+from steersman_monitoring.alertmanager.configuration import Notifications
+from steersman_monitoring.alertmanager.integration import NotificationError
+from steersman_monitoring.manifests import NAMESPACE, Settings
+from steersman_monitoring.settings import RECORD, RECORD_KEY
 
 pytestmark = pytest.mark.slow
 

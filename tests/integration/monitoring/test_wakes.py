@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY
+from steersman_monitoring.alertmanager.configuration import SUMMARIZED, SUMMARY
 from tests.integration.monitoring.cases import CASES, ROUTE
 from tests.integration.monitoring.promtool import Series, Test, check, expect, firing, health, scenario
 from tests.integration.monitoring.situations import HPA, LEADER, WEB

@@ -19,15 +19,15 @@ from typing import Any
 
 import pytest
 
-from net.ipam import Ipam
-from net.kernel.netns import enter
-from net.network import PodNetwork
-from net.view import DualStack, HostNetwork, NetworkView
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import EndpointSlice, Node, Service
 from steersman.types.core import ContainerPort
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.network.ipfamilies import IPV4, IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE
+from steersman_net.ipam import Ipam
+from steersman_net.kernel.netns import enter
+from steersman_net.network import PodNetwork
+from steersman_net.view import DualStack, HostNetwork, NetworkView
 from tests.support.patience import PATIENCE_S
 
 NETNS = Path("/run/netns")
@@ -223,7 +223,7 @@ def ip_family() -> str:
 @pytest.fixture
 def unowned_tables(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the test damage our tables, as on a host without owned tables. Name this fixture before `world`."""
-    monkeypatch.setattr("net.kernel.ownership.is_supported", lambda _nft: False)
+    monkeypatch.setattr("steersman_net.kernel.ownership.is_supported", lambda _nft: False)
 
 
 @pytest.fixture

@@ -8,10 +8,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from net.view import MeshView, PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman_common.network.ipfamilies import family_of
+from steersman_net.view import MeshView, PolicyView
 from tests.integration.net.packets import tcp, udp
 
 NETNS = Path("/run/netns")

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from net import apiconnections
+from steersman_net import apiconnections
 from tests.support.patience import PATIENCE_S
 
 TCP_REPAIR = 19  # such a socket closes without a packet

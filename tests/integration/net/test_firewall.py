@@ -11,12 +11,12 @@ from http.client import HTTPConnection
 
 import pytest
 
-from net import selftest
-from net.firewall.ruleset import COMMENT
-from net.view import OpenPort, PolicyView
 from steersman.types import Pod
 from steersman.types.networking import NetworkPolicy
 from steersman_common.network.proxyhealth import ProxyHealth
+from steersman_net import selftest
+from steersman_net.firewall.ruleset import COMMENT
+from steersman_net.view import OpenPort, PolicyView
 from tests.integration.net.firewalls import FIREWALLS, is_blocked, is_healthy, make_ready, restart, run
 from tests.integration.net.packets import answering, tcp
 from tests.support.patience import until

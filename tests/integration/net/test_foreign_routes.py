@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from net.kernel.pyroute import IPRoute
-from net.kernel.routes import HostRoutes
-from net.plan import WIREGUARD_LINKS, Route
-from net.view import Protection
 from steersman_common.network.ipfamilies import IPV4, IPV6_SERVICE_RANGE
+from steersman_net.kernel.pyroute import IPRoute
+from steersman_net.kernel.routes import HostRoutes
+from steersman_net.plan import WIREGUARD_LINKS, Route
+from steersman_net.view import Protection
 from tests.integration.net.conftest import inside
 from tests.integration.net.packets import answering, tcp
 from tests.support.patience import until
@@ -257,7 +257,7 @@ async def test_the_rules_follow_added_ranges_and_come_back_when_networkd_deletes
 @pytest.mark.slow
 async def test_with_encryption_packets_for_a_node_without_keys_do_not_enter_the_vpn(bare_world, hosts, monkeypatch):
     world, (host, _) = bare_world, hosts
-    monkeypatch.setattr("net.kernel.wireguard.is_available", lambda: False)
+    monkeypatch.setattr("steersman_net.kernel.wireguard.is_available", lambda: False)
     add_vpn(world, host, *TAILSCALE)
     await start(world, host)
     await host.network.protect(Protection(encrypt=True))

@@ -9,7 +9,7 @@ import socket
 from contextlib import suppress
 from pathlib import Path
 
-from net.plan import BRIDGE, POD_ROLE, mac_of
+from steersman_net.plan import BRIDGE, POD_ROLE, mac_of
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
 from tests.integration.net.policies import PolicedPods
 

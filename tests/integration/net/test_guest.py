@@ -15,11 +15,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from net.encryption import keeper
-from net.encryption.keys import PrivateKeys
-from net.view import Protection
 from steersman.types import Node
 from steersman_common.network import podencryption
+from steersman_net.encryption import keeper
+from steersman_net.encryption.keys import PrivateKeys
+from steersman_net.view import Protection
 from tests.integration.net.packets import Capture, answering, datagram_socket, tcp
 from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S

@@ -14,11 +14,11 @@ from itertools import permutations
 import msgspec
 import pytest
 
-from net.encryption import keeper
-from net.view import Protection
 from steersman.types import Node
 from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.network import podencryption
+from steersman_net.encryption import keeper
+from steersman_net.view import Protection
 from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S
 

@@ -5,9 +5,9 @@ import socket
 import pytest
 from dnslib import RCODE, DNSRecord
 
-from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
 from steersman.types.networking import NetworkPolicy
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
+from steersman_net.kernel.mesh import DSCP, INBOUND, OUTBOUND
 from tests.integration.net.packets import answering
 from tests.integration.net.policies import PolicedPods
 from tests.support.patience import PATIENCE_S, until

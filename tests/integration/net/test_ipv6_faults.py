@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 from dnslib import DNSRecord
 
-from net.firewall.ruleset import COMMENT
-from net.kernel import wireguard
-from net.kernel.links import NetworkError
-from net.plan import BRIDGE, TUNNEL
-from net.view import DualStack, OpenPort, Protection
-from node.network import hostipv6
+from steersman_net.firewall.ruleset import COMMENT
+from steersman_net.kernel import wireguard
+from steersman_net.kernel.links import NetworkError
+from steersman_net.plan import BRIDGE, TUNNEL
+from steersman_net.view import DualStack, OpenPort, Protection
+from steersman_node.network import hostipv6
 from tests.integration.net.conftest import health
 from tests.integration.net.firewalls import is_blocked, is_healthy, make_ready, restart, run
 from tests.integration.net.ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family

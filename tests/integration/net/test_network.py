@@ -17,10 +17,10 @@ from typing import Any
 import pytest
 from dnslib import QTYPE, DNSRecord
 
-from net.dns.nameserver import SO_RCVBUFFORCE
-from net.kernel import watch
-from net.kernel.links import NetworkError
-from net.plan import pod_link
+from steersman_net.dns.nameserver import SO_RCVBUFFORCE
+from steersman_net.kernel import watch
+from steersman_net.kernel.links import NetworkError
+from steersman_net.plan import pod_link
 from tests.integration.net.packets import answering, tcp, udp
 from tests.support.patience import PATIENCE_S, until
 
@@ -324,7 +324,7 @@ def dns_servers(host: Any) -> set[str]:
     for path in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):  # it ended
             line = path.read_bytes()
-            if b"steer-dns" in line and bytes(host.state) in line:
+            if b"steersman_net.dns.process" in line and bytes(host.state) in line:
                 found.add(path.parent.name)
     return found
 

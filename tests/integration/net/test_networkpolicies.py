@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from net.kernel.mesh import DSCP
 from steersman.types import EndpointSlice
 from steersman_common.network.ipfamilies import IPV4, IPV6
+from steersman_net.kernel.mesh import DSCP
 from tests.integration.net.packets import answering, tcp, udp
 from tests.integration.net.policies import PolicedPods
 from tests.support.patience import PATIENCE_S, until

@@ -12,7 +12,7 @@ import pytest
 from dnslib import EDNS0, QTYPE, RCODE, RR, DNSRecord
 from dnslib.server import DNSLogger, DNSServer
 
-from net.dns.upstream import Upstream
+from steersman_net.dns.upstream import Upstream
 from tests.support.patience import PATIENCE_S, until
 
 ZONE = """
@@ -107,7 +107,7 @@ async def test_cluster_dns_forwards_to_the_nameservers_that_the_host_has_now(bar
 
 
 async def test_a_silent_nameserver_is_skipped_until_it_responds_again(monkeypatch):
-    monkeypatch.setattr("net.dns.upstream.TIMEOUT_S", 0.2)
+    monkeypatch.setattr("steersman_net.dns.upstream.TIMEOUT_S", 0.2)
     first = nameserver("127.0.0.1", 0, RCODE.NXDOMAIN)  # bound, but it does not read yet
     port = first.server.server_address[1]
     upstream = Upstream(lambda: ["127.0.0.1", "127.0.0.2", "127.0.0.3"], port)

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from net.kernel import guards, ownership
-from net.kernel.nft import Nftables
-from net.kernel.ruleset import table_name
-from net.kernel.tables import TableSyncer, rebuild_commands
 from steersman_common.network.ipfamilies import FAMILIES, IPV6
+from steersman_net.kernel import guards, ownership
+from steersman_net.kernel.nft import Nftables
+from steersman_net.kernel.ruleset import table_name
+from steersman_net.kernel.tables import TableSyncer, rebuild_commands
 from tests.integration.net.conftest import inside
 from tests.integration.net.packets import answering
 from tests.integration.net.policies import PolicedPods

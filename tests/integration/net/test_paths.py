@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from net import selftest
-from net.diagnosis import Problem
-from net.paths import NO_PATIENCE, Paths
 from steersman.types import Node
 from steersman_common.annotations import OBSERVED_ADDRESS
 from steersman_common.nodes.conditionfields import FailedPath
+from steersman_net import selftest
+from steersman_net.diagnosis import Problem
+from steersman_net.paths import NO_PATIENCE, Paths
 from tests.integration.net.firewalls import is_healthy, make_ready, run
 from tests.support.patience import until
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from net.kernel import guards
-from net.kernel.ruleset import Table
-from net.plan import POD_ROLE, mac_of
 from steersman.types import Namespace
 from steersman_common.network.podsources import ALLOWED_SOURCES
+from steersman_net.kernel import guards
+from steersman_net.kernel.ruleset import Table
+from steersman_net.plan import POD_ROLE, mac_of
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
 from tests.integration.net.policies import PolicedPods
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from net.services import ipvs
-from net.services.modes import MODES as ALL
+from steersman_net.services import ipvs
+from steersman_net.services.modes import MODES as ALL
 from tests.integration.net.packets import answering, tcp, udp
 from tests.support.patience import PATIENCE_S
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from net.view import NodeEndpoint
+from steersman_net.view import NodeEndpoint
 from tests.integration.net.packets import answering, tcp, udp
 
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from net.kernel import wireguard
-from net.view import Protection
+from steersman_net.kernel import wireguard
+from steersman_net.view import Protection
 from tests.integration.net.packets import Capture, answering, datagram_socket, drain, tcp
 from tests.support.patience import until
 

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 from dnslib import DNSRecord
 
-from net.services import ipvs
-from net.services.modes import MODES as ALL_MODES
 from steersman.types import Service
 from steersman_common.network.virtualaddresses import ADDRESS_OF, PLACEHOLDER_PORT
 from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE
+from steersman_net.services import ipvs
+from steersman_net.services.modes import MODES as ALL_MODES
 from tests.integration.net.packets import answering, datagram_socket, tcp, udp
 from tests.integration.net.policies import PolicedPods
 from tests.support.patience import PATIENCE_S, until

@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from control.api.pythonpolicies.loaded import LoadedPythonPolicy
-from control.api.pythonpolicies.process import PolicyProcess
-from control.ingress import ledger
-from control.member.member import Member
-from control.registry import REGISTRY
 from steersman import ApiError
 from steersman._policyfile import OPERATIONS, policy_functions
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.testing import Cluster, local_cluster
 from steersman_cli.main import run
+from steersman_control.api.pythonpolicies.loaded import LoadedPythonPolicy
+from steersman_control.api.pythonpolicies.process import PolicyProcess
+from steersman_control.ingress import ledger
+from steersman_control.member.member import Member
+from steersman_control.registry import REGISTRY
 from tests.integration.served import InProcessCluster
 from tests.support.objects import pod
 from tests.support.patience import wait_until

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from control.api.pythonpolicies import process
-from control.api.pythonpolicies.process import PolicyError, PolicyProcess, SandboxError
+from steersman_control.api.pythonpolicies import process
+from steersman_control.api.pythonpolicies.process import PolicyError, PolicyProcess, SandboxError
 
 USER = 60998
 # Starts the worker as USER, under an outer filter that gives some system calls a fixed errno. 0 feigns success.

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from control.raft.node import Entry, NotLeaderError, RaftConfig, RaftNode, TlsFiles
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.raft.node import Entry, NotLeaderError, RaftConfig, RaftNode, TlsFiles
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from control.member.relocation import record_moves
 from steersman_common.network.ipfamilies import host_of
+from steersman_control.member.relocation import record_moves
 from tests.integration.raft.conftest import THREE, Lab, start_all, write
 from tests.support.patience import until
 

@@ -9,12 +9,12 @@ from pathlib import Path
 import grpc
 import pytest
 
-from control.raft import transport_pb2 as pb
-from control.raft import transport_pb2_grpc as rpc
-from control.raft.channels import channel_credentials
-from control.raft.interface import TlsFiles
-from control.raft.node import RaftConfig, RaftNode
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.raft import transport_pb2 as pb
+from steersman_control.raft import transport_pb2_grpc as rpc
+from steersman_control.raft.channels import channel_credentials
+from steersman_control.raft.interface import TlsFiles
+from steersman_control.raft.node import RaftConfig, RaftNode
 from tests.integration.raft.conftest import THREE, Authority, Lab, Register, start_all, write
 from tests.support.patience import PATIENCE_S
 

@@ -10,10 +10,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.raft import stream
-from control.raft import transport_pb2 as pb
-from control.raft.messages import Append, Entry
 from steersman_common.process.eventloop import EventLoop
+from steersman_control.raft import stream
+from steersman_control.raft import transport_pb2 as pb
+from steersman_control.raft.messages import Append, Entry
 from tests.integration.raft.conftest import Authority, Lab, start_all
 from tests.support.patience import until
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from control.registry import REGISTRY, Resource
+from steersman_control.registry import REGISTRY, Resource
 from tests.support.patience import PATIENCE_S
 
 # What everybody who was authenticated may do (role system:basic-user).

@@ -14,15 +14,15 @@ import grpc
 import pytest
 from prometheus_client import REGISTRY
 
-from control.api.grpc.stream_access import FIRST_FRAMES
-from control.api.limits import HEADER_BYTES
-from control.api.methods import Credentials, method_of
-from control.api.rest import bodies
-from control.api.rest.router import Router
 from steersman.v1 import node_pb2, objects_pb2_grpc
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1.objects_pb2_grpc import ObjectsStub
 from steersman.v1.streams_pb2 import StreamFrame
+from steersman_control.api.grpc.stream_access import FIRST_FRAMES
+from steersman_control.api.limits import HEADER_BYTES
+from steersman_control.api.methods import Credentials, method_of
+from steersman_control.api.rest import bodies
+from steersman_control.api.rest.router import Router
 from tests.support.objects import pod
 from tests.support.patience import PATIENCE_S, until
 

@@ -11,14 +11,14 @@ import pytest
 import yaml
 from playwright.async_api import Page
 
-from control.autoscale.horizontal import UNMEASURED
-from control.autoscale.proposals import status_of
-from control.autoscale.replicas import Proposal
-from monitoring import manifests
-from monitoring.grafana import dashboards
-from monitoring.settings import NAMESPACE, Settings
-from monitoring.steps import GRAFANA_URL
 from steersman.types.autoscaling import MetricSpec
+from steersman_control.autoscale.horizontal import UNMEASURED
+from steersman_control.autoscale.proposals import status_of
+from steersman_control.autoscale.replicas import Proposal
+from steersman_monitoring import manifests
+from steersman_monitoring.grafana import dashboards
+from steersman_monitoring.settings import NAMESPACE, Settings
+from steersman_monitoring.steps import GRAFANA_URL
 from tests.integration.rest.dashboard import GO, Open
 from tests.integration.served import InProcessCluster, Rest
 from tests.support.browser import AXE, SERIOUS_VIOLATIONS

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from control.api.rest.protobuf import to_json
-from control.api.rest.protobuf.wire import fields
+from steersman_control.api.rest.protobuf import to_json
+from steersman_control.api.rest.protobuf.wire import fields
 from tests.integration.served import config_map
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"

@@ -9,8 +9,8 @@ from typing import Any
 import aiohttp
 import pytest
 
-from control.ca import files
 from steersman.clock import SystemClock
+from steersman_control.ca import files
 
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList,application/json"
 PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
 from steersman import ApiError, AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig
 from steersman.transport import GrpcTransport
+from steersman_control.ca import files
 from tests.integration.served import InProcessCluster, config_map
 from tests.support.hostclock import HostClock
 

@@ -11,8 +11,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api.simulations import Simulations, UndoForecast
 from steersman_cli.main import main
+from steersman_control.api.simulations import Simulations, UndoForecast
 from tests.interruptions import Scenario, interrupt_each_step, run
 
 

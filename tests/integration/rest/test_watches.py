@@ -164,7 +164,7 @@ async def test_a_client_that_takes_nothing_holds_nobody_up(rest: Any, cluster: A
 
 
 async def test_a_client_that_goes_away_leaves_no_watch_behind(rest: Any, cluster: Any, place: str) -> None:
-    from control.transport import metrics
+    from steersman_control.transport import metrics
 
     async def open_watches(count: int) -> None:
         async with asyncio.timeout(PATIENCE_S):

@@ -7,8 +7,8 @@ import asyncio
 import sys
 from pathlib import Path
 
-from node.runtime.interface import ContainerKey, ContainerSpec, SandboxSpec
-from node.runtime.runtime import ContainerdRuntime
+from steersman_node.runtime.interface import ContainerKey, ContainerSpec, SandboxSpec
+from steersman_node.runtime.runtime import ContainerdRuntime
 
 
 async def start(runtime, directory, pod_uid):

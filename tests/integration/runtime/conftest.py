@@ -13,15 +13,23 @@ from pathlib import Path
 
 import pytest
 
-from lab import images
-from node.runtime.images.sources import PullSettings
-from node.runtime.interface import ContainerKey, ContainerSpec, Exited, Image, LogOptions, Sandbox, SandboxSpec
-from node.runtime.oci.cgroups import Cgroups
-from node.runtime.runtime import ContainerdRuntime
 from steersman.clock import SystemEntropy
 from steersman_common.images.hosts import Hosts
 from steersman_common.kubelet.resolution import arguments, image_variables
 from steersman_common.kubelet.security import Security, with_image_user
+from steersman_lab import images
+from steersman_node.runtime.images.sources import PullSettings
+from steersman_node.runtime.interface import (
+    ContainerKey,
+    ContainerSpec,
+    Exited,
+    Image,
+    LogOptions,
+    Sandbox,
+    SandboxSpec,
+)
+from steersman_node.runtime.oci.cgroups import Cgroups
+from steersman_node.runtime.runtime import ContainerdRuntime
 from tests.integration.registries import docker_registry
 from tests.support.patience import PATIENCE_S, wait_until
 

@@ -5,9 +5,9 @@ import contextlib
 
 import pytest
 
-from node.host.connections import DialError, dial
-from node.runtime.interface import FirstClient, NotFound
-from node.runtime.stdio.logs import TAP_BYTES
+from steersman_node.host.connections import DialError, dial
+from steersman_node.runtime.interface import FirstClient, NotFound
+from steersman_node.runtime.stdio.logs import TAP_BYTES
 from tests.support.patience import PATIENCE_S
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from lab import images
-from node.runtime.interface import (
+from steersman_lab import images
+from steersman_node.runtime.interface import (
     CREATE_CONTAINER_ERROR,
     RUN_CONTAINER_ERROR,
     Mount,
@@ -18,7 +18,7 @@ from node.runtime.interface import (
     SandboxSpec,
     Security,
 )
-from node.runtime.oci.cgroups import Cgroups
+from steersman_node.runtime.oci.cgroups import Cgroups
 from tests.support.patience import PATIENCE_S
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.interface import SandboxSpec
+from steersman_node.runtime.interface import SandboxSpec
 from tests.support.patience import until
 
 PODS = 6
@@ -16,7 +16,7 @@ PODS = 6
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("word", "count"), [("starting", 3), ("starting", 6), ("started", 1), ("started", 3)])
 async def test_a_killed_agents_starts_are_finished_or_undone(bench, containerd, word, count, monkeypatch):
-    monkeypatch.setattr("node.runtime.containers.garbage.SWEEP_S", 1.0)
+    monkeypatch.setattr("steersman_node.runtime.containers.garbage.SWEEP_S", 1.0)
     await bench.image()
     await bench.runtime.close()
     pods = [bench.entropy.uid() for _ in range(PODS)]

@@ -7,8 +7,8 @@ from functools import partial
 
 import pytest
 
-from node.runtime.interface import Device, RuntimeFailure
-from node.runtime.oci import cdi
+from steersman_node.runtime.interface import Device, RuntimeFailure
+from steersman_node.runtime.oci import cdi
 
 
 async def test_a_directory_of_devices_appears_with_the_plugins_permissions(bench, tmp_path):

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from node.runtime.interface import NotFound, RuntimeFailure
 from steersman._streamframes import FRAME_BYTES
+from steersman_node.runtime.interface import NotFound, RuntimeFailure
 from tests.support.patience import PATIENCE_S, until
 
 

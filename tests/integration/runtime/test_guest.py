@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from node.checks import cgroups, system
-from node.metrics.host import Host
-from node.runtime.interface import Resources, RuntimeFailure
-from node.runtime.oci.cgroups import container_path
+from steersman_node.checks import cgroups, system
+from steersman_node.metrics.host import Host
+from steersman_node.runtime.interface import Resources, RuntimeFailure
+from steersman_node.runtime.oci.cgroups import container_path
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
 

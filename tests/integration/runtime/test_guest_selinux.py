@@ -10,8 +10,8 @@ import subprocess
 
 import pytest
 
-from node.runtime.interface import Mount, RuntimeFailure, Security
-from node.runtime.oci import selinux
+from steersman_node.runtime.interface import Mount, RuntimeFailure, Security
+from steersman_node.runtime.oci import selinux
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
 

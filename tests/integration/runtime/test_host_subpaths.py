@@ -2,12 +2,12 @@
 
 import pytest
 
-from node.host import mounts
-from node.podspec.surroundings import Surroundings
-from node.runtime.interface import Security
-from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_node.host import mounts
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.runtime.interface import Security
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.support.objects import stored_pod
 
 

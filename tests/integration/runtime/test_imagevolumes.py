@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from lab import images
-from node.host import mounts
-from node.runtime.interface import Mount
+from steersman_lab import images
+from steersman_node.host import mounts
+from steersman_node.runtime.interface import Mount
 
 
 async def test_an_images_files_can_be_read_and_run_but_not_written(bench, registry, containerd):

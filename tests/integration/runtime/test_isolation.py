@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from lab import images
-from node.host.mounts import mount_tmpfs, unmount
-from node.runtime.interface import Mount, Resources, RuntimeFailure, SandboxSpec, Security
 from steersman_common.kubelet.capabilities import DEFAULT_CAPABILITIES
+from steersman_lab import images
+from steersman_node.host.mounts import mount_tmpfs, unmount
+from steersman_node.runtime.interface import Mount, Resources, RuntimeFailure, SandboxSpec, Security
 
 ROOT = Path("/sys/fs/cgroup")
 

@@ -5,10 +5,10 @@ import asyncio
 import msgspec
 import pytest
 
-from node.runtime.client import CALL_S
-from node.runtime.containerd import snapshots_pb2
-from node.runtime.containers import layers
-from node.runtime.interface import Image
+from steersman_node.runtime.client import CALL_S
+from steersman_node.runtime.containerd import snapshots_pb2
+from steersman_node.runtime.containers import layers
+from steersman_node.runtime.interface import Image
 from tests.support.patience import PATIENCE_S
 
 pytestmark = pytest.mark.slow

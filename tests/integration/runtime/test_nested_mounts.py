@@ -2,10 +2,10 @@
 
 import pytest
 
-from node.podspec.surroundings import Surroundings
-from node.volumes.pods.volumes import Volumes
 from steersman.types import ConfigMap, Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.support.objects import stored_pod
 
 ITEMS = [{"key": "a", "path": "app.conf"}, {"key": "a", "path": "conf.d/a"}, {"key": "a", "path": "key"}]

@@ -7,10 +7,10 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from lab.images import Blob, BuiltImage
-from node.runtime.images import unpack
-from node.runtime.images.imagecache import ImageCache
-from node.runtime.interface import INVALID_IMAGE_NAME, ImageUser, PullSecret, RegistryAuth, RuntimeFailure
+from steersman_lab.images import Blob, BuiltImage
+from steersman_node.runtime.images import unpack
+from steersman_node.runtime.images.imagecache import ImageCache
+from steersman_node.runtime.interface import INVALID_IMAGE_NAME, ImageUser, PullSecret, RegistryAuth, RuntimeFailure
 from tests.integration.registries import Certificates, MockRegistry, noisy_image
 
 LOGIN, WRONG = RegistryAuth("jo", "secret"), RegistryAuth("jo", "guess")

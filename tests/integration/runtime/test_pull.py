@@ -8,14 +8,14 @@ from dataclasses import replace
 
 import pytest
 
-from lab import images
-from node.host.mounts import unmount
-from node.runtime.images import rebase, unpack
-from node.runtime.images.imagecache import ImageCache
-from node.runtime.images.pull import PULLS_AT_ONCE
-from node.runtime.interface import ERR_IMAGE_PULL, INVALID_IMAGE_NAME, RegistryAuth, RuntimeFailure
 from steersman_common.images import client
 from steersman_common.process.cancellation import cancel_and_wait
+from steersman_lab import images
+from steersman_node.host.mounts import unmount
+from steersman_node.runtime.images import rebase, unpack
+from steersman_node.runtime.images.imagecache import ImageCache
+from steersman_node.runtime.images.pull import PULLS_AT_ONCE
+from steersman_node.runtime.interface import ERR_IMAGE_PULL, INVALID_IMAGE_NAME, RegistryAuth, RuntimeFailure
 from tests.integration.registries import MockRegistry, index_of, noisy_image
 from tests.support.patience import PATIENCE_S, until
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.interface import RESIZE_ERROR, Resources, RuntimeFailure
-from node.runtime.oci.cgroups import ROOT, Cgroups, container_path
+from steersman_node.runtime.interface import RESIZE_ERROR, Resources, RuntimeFailure
+from steersman_node.runtime.oci.cgroups import ROOT, Cgroups, container_path
 
 MIB = 1 << 20
 HOLD = f"X=$(head -c {24 * MIB} /dev/zero | tr '\\0' x); echo held; while :; do sleep 1; done"

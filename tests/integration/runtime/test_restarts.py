@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.interface import ConnectionChanged, Exited, LogOptions, ProcessUser
 from steersman.clock import SystemEntropy
+from steersman_node.runtime.interface import ConnectionChanged, Exited, LogOptions, ProcessUser
 from tests.support.patience import PATIENCE_S, until
 
 # Ten numbered lines a second until TERM, then an exit code that can be told apart from others.
@@ -117,7 +117,7 @@ async def test_a_start_that_a_crash_cut_off_leaves_nothing(bench, containerd):
 async def test_what_containerd_makes_for_an_agent_that_died_is_removed_though_it_comes_late(
     bench, containerd, monkeypatch
 ):
-    monkeypatch.setattr("node.runtime.containers.garbage.SWEEP_S", 0.1)
+    monkeypatch.setattr("steersman_node.runtime.containers.garbage.SWEEP_S", 0.1)
     spec = await bench.spec("sleep", "1000")
     await bench.again()
     await bench.runtime.start()

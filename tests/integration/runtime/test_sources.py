@@ -5,14 +5,14 @@ from contextlib import closing
 
 import pytest
 
-from control.insight.why.observe.pods.pulls import pull_advice
-from lab.images import ARCHITECTURE
-from node.runtime.images import clusterimages, pull
-from node.runtime.images.reference import parse
-from node.runtime.interface import ERR_IMAGE_NEVER_PULL, ClusterRegistryUnavailable, RuntimeFailure
 from steersman.clock import SystemClock, SystemEntropy
 from steersman_common.images import client
 from steersman_common.images.manifests import STAND_IN
+from steersman_control.insight.why.observe.pods.pulls import pull_advice
+from steersman_lab.images import ARCHITECTURE
+from steersman_node.runtime.images import clusterimages, pull
+from steersman_node.runtime.images.reference import parse
+from steersman_node.runtime.interface import ERR_IMAGE_NEVER_PULL, ClusterRegistryUnavailable, RuntimeFailure
 from tests.integration.registries import Certificates, MockRegistry, index_of, noisy_image
 
 REAL, OWN = noisy_image("real", 10), noisy_image("own", 10)

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.stdio import standby
-from node.runtime.stdio.logs import PIPE_BYTES
+from steersman_node.runtime.stdio import standby
+from steersman_node.runtime.stdio.logs import PIPE_BYTES
 from tests.support.patience import PATIENCE_S, wait_until
 
 AGENT = """
 import signal, sys
 from pathlib import Path
-from node.runtime.stdio import standby
+from steersman_node.runtime.stdio import standby
 
 standby.lock(Path(sys.argv[1]))
 standby.start(Path(sys.argv[1]))

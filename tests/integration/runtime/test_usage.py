@@ -10,13 +10,13 @@ from unittest.mock import Mock
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from node.metrics import cadvisor, resource
-from node.metrics.host import Host
-from node.metrics.sampler import Sampler
-from node.metrics.usage import Reader, Size
-from node.runtime.interface import Resources
-from node.runtime.oci.cgroups import container_path
 from steersman.clock import ManualClock, SystemClock
+from steersman_node.metrics import cadvisor, resource
+from steersman_node.metrics.host import Host
+from steersman_node.metrics.sampler import Sampler
+from steersman_node.metrics.usage import Reader, Size
+from steersman_node.runtime.interface import Resources
+from steersman_node.runtime.oci.cgroups import container_path
 from tests.support.patience import wait_until
 
 MIB = 1 << 20

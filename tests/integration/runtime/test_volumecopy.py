@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from lab import images
-from node.runtime.containers import rootfs
-from node.runtime.containers.volumecopy import UNFINISHED
-from node.runtime.interface import Mount, RuntimeFailure
+from steersman_lab import images
+from steersman_node.runtime.containers import rootfs
+from steersman_node.runtime.containers.volumecopy import UNFINISHED
+from steersman_node.runtime.interface import Mount, RuntimeFailure
 
 NET_BIND_SERVICE = struct.pack("<5I", 0x02000001, 1 << 10, 0, 0, 0)  # struct vfs_cap_data
 READABLE_BY_USER_7 = struct.pack("<I" + "HHi" * 5, 2, 1, 7, -1, 2, 5, 7, 4, 5, -1, 16, 5, -1, 32, 0, -1)  # an ACL
@@ -143,7 +143,7 @@ def test_a_copy_imports_nothing(tmp_path: Path) -> None:
     (volume / ".steersman-filling" / "leftover").mkdir(parents=True)
     program = """
 import sys
-from node.runtime.containers.volumecopy import Path, fill_if_empty
+from steersman_node.runtime.containers.volumecopy import Path, fill_if_empty
 before = set(sys.modules)
 fill_if_empty(*map(Path, sys.argv[1:]))
 print(sorted(set(sys.modules) - before))

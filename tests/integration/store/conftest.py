@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
-from control.raft.node import TlsFiles
-from control.store.etcd.address import EtcdAddress, EtcdTls
-from control.store.etcd.store import EtcdStore
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.ca import files
+from steersman_control.raft.node import TlsFiles
+from steersman_control.store.etcd.address import EtcdAddress, EtcdTls
+from steersman_control.store.etcd.store import EtcdStore
 from tests.support.ports import free_ports
 
 ETCD = shutil.which("etcd")

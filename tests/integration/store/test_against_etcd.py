@@ -13,11 +13,11 @@ from bisect import bisect_right
 
 import pytest
 
-from control.store.etcd import mvcc_pb2
-from control.store.etcd import rpc_pb2 as rpc
-from control.store.etcd.layout import decode_record, decode_value, end_of, spliced
-from control.store.etcd.store import EtcdStore
-from control.store.interface import (
+from steersman_control.store.etcd import mvcc_pb2
+from steersman_control.store.etcd import rpc_pb2 as rpc
+from steersman_control.store.etcd.layout import decode_record, decode_value, end_of, spliced
+from steersman_control.store.etcd.store import EtcdStore
+from steersman_control.store.interface import (
     Cause,
     Check,
     Committed,
@@ -31,7 +31,7 @@ from control.store.interface import (
     Range,
     Txn,
 )
-from control.store.local import LocalStore
+from steersman_control.store.local import LocalStore
 from tests.integration.store.conftest import EtcdServers, opened
 from tests.support.patience import PATIENCE_S, until
 from tests.support.seeds import seeds

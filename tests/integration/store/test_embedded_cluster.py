@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from control.raft.node import RaftConfig, RaftNode
-from control.store.embedded import EmbeddedStore
-from control.store.interface import Committed, Delete, NoLeaderError, Put, StoreError, StoreFullError, Txn
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.raft.node import RaftConfig, RaftNode
+from steersman_control.store.embedded import EmbeddedStore
+from steersman_control.store.interface import Committed, Delete, NoLeaderError, Put, StoreError, StoreFullError, Txn
 from tests.integration.store.conftest import NAMES, certificates
 from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import StoreConformance, collect, commit

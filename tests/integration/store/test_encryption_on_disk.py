@@ -4,12 +4,12 @@ nothing needs the old key.
 
 from pathlib import Path
 
-from control.raft.interface import RaftConfig
-from control.raft.node import RaftNode
-from control.store.embedded import EmbeddedStore
-from control.store.encryption import EncryptionKey, ValueCipher, key_ids_on_disk
-from control.store.interface import Put, Txn
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.raft.interface import RaftConfig
+from steersman_control.raft.node import RaftNode
+from steersman_control.store.embedded import EmbeddedStore
+from steersman_control.store.encryption import EncryptionKey, ValueCipher, key_ids_on_disk
+from steersman_control.store.interface import Put, Txn
 from tests.integration.store.conftest import NAMES, certificates
 from tests.support.patience import until
 

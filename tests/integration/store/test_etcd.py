@@ -9,17 +9,18 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
-from control.raft.interface import MembershipError, NotLeaderError
-from control.store.encryption import EncryptionKey, ValueCipher
-from control.store.etcd import election
-from control.store.etcd import rpc_pb2 as rpc
-from control.store.etcd.address import EtcdAddress
-from control.store.etcd.client import EtcdClient, EtcdError, EtcdTls, EtcdUnsureError
-from control.store.etcd.layout import end_of, spliced
-from control.store.etcd.maintenance import EtcdServer
-from control.store.etcd.store import EtcdStore
-from control.store.interface import (
+from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.ca import files
+from steersman_control.raft.interface import MembershipError, NotLeaderError
+from steersman_control.store.encryption import EncryptionKey, ValueCipher
+from steersman_control.store.etcd import election
+from steersman_control.store.etcd import rpc_pb2 as rpc
+from steersman_control.store.etcd.address import EtcdAddress
+from steersman_control.store.etcd.client import EtcdClient, EtcdError, EtcdTls, EtcdUnsureError
+from steersman_control.store.etcd.layout import end_of, spliced
+from steersman_control.store.etcd.maintenance import EtcdServer
+from steersman_control.store.etcd.store import EtcdStore
+from steersman_control.store.interface import (
     Cause,
     Committed,
     CompactedError,
@@ -30,7 +31,6 @@ from control.store.interface import (
     StoreFullError,
     Txn,
 )
-from steersman.clock import SystemClock, SystemEntropy
 from tests.integration.store.conftest import EtcdServers, opened
 from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import DOCUMENT, SPLICE, WEB, StoreConformance, collect, commit
@@ -550,7 +550,7 @@ async def test_a_full_etcd_is_reported_as_such(tmp_path) -> None:
 async def healthy(etcd: EtcdServers, name: str) -> None:
     """Wait until an etcd member answers linearizable reads."""
     single = EtcdAddress((f"127.0.0.1:{etcd.client_ports[name]}",), "/health")
-    from control.store.etcd.client import EtcdClient
+    from steersman_control.store.etcd.client import EtcdClient
 
     client = EtcdClient(single, etcd.tls)
     try:

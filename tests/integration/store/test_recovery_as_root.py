@@ -2,7 +2,7 @@
 
 import os
 
-from control.store import recovery
+from steersman_control.store import recovery
 from tests.unit.control.store.conftest import log  # noqa: F401 - a fixture
 
 

@@ -7,9 +7,9 @@ import shutil
 
 import pytest
 
-from control.raft.format import FORMAT, NewerFormatError
 from steersman_common.pods.failover import DEFAULT_TOLERATION
 from steersman_common.settings import RETIRED_SWITCHES
+from steersman_control.raft.format import FORMAT, NewerFormatError
 from tests.compatibility.stored_data import FORMATS, unpack
 from tests.integration.served import InProcessCluster, config_map
 from tests.integration.store.earlier import assert_unchanged

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import zlib
 
-from control.api.rest.streams import spdy
-from control.api.rest.streams.spdy_dictionary import DICTIONARY
+from steersman_control.api.rest.streams import spdy
+from steersman_control.api.rest.streams.spdy_dictionary import DICTIONARY
 
 FINAL, RESERVED_BITS = 0x80, 0x70  # the flags in a WebSocket frame's first byte
 BINARY, UNKNOWN_OPCODE = 0x2, 0x3

@@ -15,15 +15,15 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from control.api.rest import responses
-from control.api.rest.streams import portforward, spdy
-from control.api.rest.streams.command import serve_command
-from control.api.rest.streams.log import serve_log
-from control.api.rest.streams.portforward import TUNNEL, serve_port_forward
-from control.api.rest.streams.tcp import keepalive
-from control.api.tunnel import Pump
 from steersman.errors import ApiError, unavailable
 from steersman.v1.streams_pb2 import ExecStart, ExitStatus, StreamFrame
+from steersman_control.api.rest import responses
+from steersman_control.api.rest.streams import portforward, spdy
+from steersman_control.api.rest.streams.command import serve_command
+from steersman_control.api.rest.streams.log import serve_log
+from steersman_control.api.rest.streams.portforward import TUNNEL, serve_port_forward
+from steersman_control.api.rest.streams.tcp import keepalive
+from steersman_control.api.tunnel import Pump
 from tests.integration.streams import frames
 from tests.support.patience import PATIENCE_S
 
@@ -247,7 +247,7 @@ async def test_exec_over_spdy_streams_input_and_output_and_reports_the_exit_code
 
 
 async def test_a_slow_client_that_pings_gets_all_output(served: Served, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("control.api.rest.streams.websocket.CLOSE_S", 0)
+    monkeypatch.setattr("steersman_control.api.rest.streams.websocket.CLOSE_S", 0)
     _, reader, writer = await send_request(served, "GET", "/exec", frames.websocket_handshake("v5.channel.k8s.io"))
     ping = frames.websocket_frame(opcode=aiohttp.WSMsgType.PING)
     writer.write(ping + frames.websocket_frame(STDIN + bytes(2_000_000)) + frames.websocket_frame(CLOSE_STDIN))
@@ -264,7 +264,7 @@ async def test_a_slow_client_that_pings_gets_all_output(served: Served, monkeypa
 async def test_a_client_gets_pongs_while_its_pings_wait_behind_its_input(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("control.api.rest.streams.command.PING_S", 0.01)
+    monkeypatch.setattr("steersman_control.api.rest.streams.command.PING_S", 0.01)
     served.reading = False
     async with (
         asyncio.timeout(PATIENCE_S),
@@ -284,7 +284,7 @@ async def test_a_client_gets_pongs_while_its_pings_wait_behind_its_input(
 async def test_an_exec_is_closed_if_its_client_disconnects_under_backpressure(
     served: Served, protocol: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("control.api.rest.streams.tcp.TCP_STATE_POLL_S", 0.05)
+    monkeypatch.setattr("steersman_control.api.rest.streams.tcp.TCP_STATE_POLL_S", 0.05)
     served.reading = False
     if protocol == "spdy":
         peer = await SpdyPeer.upgrade(served, "/exec", "v4.channel.k8s.io")

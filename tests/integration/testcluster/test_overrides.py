@@ -9,11 +9,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from control.ca.certificates import CertificateAuthority
 from steersman import ApiError
 from steersman.clock import SystemClock
 from steersman.sync import Client
 from steersman.types import Deployment, Pod
+from steersman_control.ca.certificates import CertificateAuthority
 from tests.support.patience import PATIENCE_S
 from tests.support.testclusters import definition, named
 

@@ -59,7 +59,7 @@ TESTS = """
         assert names == {"kube-root-ca.crt", "settings"}
 
     def test_imports(steersman_cluster):
-        assert "steersman_servers" not in sys.modules
+        assert "steersman_control" not in sys.modules
 
     def test_steers(steersman_cluster):
         steersman_cluster.reset()
@@ -136,7 +136,7 @@ def test_the_client_alone_says_what_to_install(tmp_path: Path):
     tests = """
         import sys
 
-        sys.modules["steersman_servers"] = None
+        sys.modules["steersman_control"] = None
 
         def test_it(steersman_cluster):
             pass

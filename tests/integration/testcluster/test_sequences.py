@@ -9,13 +9,13 @@ from collections import Counter
 
 import pytest
 
-from control.api.grpc import sequences
 from steersman.clock import ManualClock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli import main
 from steersman_cli.framework import roundtrips
+from steersman_control.api.grpc import sequences
 from tests.support.testclusters import definition, named
 
 

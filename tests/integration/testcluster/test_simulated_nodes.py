@@ -8,12 +8,12 @@ from http.client import HTTPSConnection
 
 import pytest
 
-from control.api.context import ClusterNetwork
-from control.testcluster.streams import address_problem
 from steersman import ApiError
 from steersman.testing import local_cluster
 from steersman.types import Deployment, Event, Job, Node, Pod, Service
 from steersman_cli import main
+from steersman_control.api.context import ClusterNetwork
+from steersman_control.testcluster.streams import address_problem
 from tests.support.patience import PATIENCE_S
 
 SWITCH = "--steersman-lab"

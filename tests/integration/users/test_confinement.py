@@ -12,11 +12,11 @@ from typing import Any
 
 import pytest
 
-from installer.upgradecheck import access, state
-from installer.upgradecheck.table import KINDS
 from steersman import ApiError, AsyncClient
 from steersman_common.pods.confinement import level_of
 from steersman_common.wellknown import POD_SECURITY_ENFORCE
+from steersman_installer.upgradecheck import access, state
+from steersman_installer.upgradecheck.table import KINDS
 from tests.integration.users.conftest import Site
 from tests.support.objects import pod
 

@@ -10,13 +10,13 @@ from typing import Any
 import aiohttp
 import pytest
 
-from control.ca import files
-from control.member.member import Member
-from node.controlplane.credentials import new_key
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.ca import files
+from steersman_control.member.member import Member
+from steersman_node.controlplane.credentials import new_key
 from tests.integration.served import CLOCK, config_map
 from tests.support.http2 import connected
 from tests.support.patience import PATIENCE_S, until

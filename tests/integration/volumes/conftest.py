@@ -12,15 +12,15 @@ from typing import Any
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.diskimages import loopdevices
-from node.volumes.plugin import VolumeUse
-from node.volumes.sources.local import LocalPlugin
-from node.volumes.upkeep import clones
 from steersman.types import Pod
 from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.diskimages import loopdevices
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.sources.local import LocalPlugin
+from steersman_node.volumes.upkeep import clones
 from tests.integration.volumes.transfers import room_without_trash
 from tests.support.oldvolumes import give_sparse_image
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from node.host.commands import run
-from node.volumes.diskimages import loopdevices
+from steersman_node.host.commands import run
+from steersman_node.volumes.diskimages import loopdevices
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.trashhost import Host
 

@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.diskimages import btrfs, diskimage
-from node.volumes.failover import copies, snapshots, streams
-from node.volumes.failover.protocol import Offer, Question
-from node.volumes.records import inventory, provisioned, replaced
-from node.volumes.records.lineage import Stage
-from node.volumes.upkeep import preparation
 from steersman_common.volumes import failover, local
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import btrfs, diskimage
+from steersman_node.volumes.failover import copies, snapshots, streams
+from steersman_node.volumes.failover.protocol import Offer, Question
+from steersman_node.volumes.records import inventory, provisioned, replaced
+from steersman_node.volumes.records.lineage import Stage
+from steersman_node.volumes.upkeep import preparation
 from tests.integration.volumes.transfers import room_without_trash
 
 NAME = "pvc-00000001-0000-0000-0000-000000000000"

@@ -13,23 +13,23 @@ from unittest.mock import Mock
 
 from msgspec.structs import replace
 
-from node.host.isolation import in_thread
-from node.pods.worker import PodWorker
-from node.pressure.diskguard import DiskGuard
-from node.pressure.pausing import ContainerPauser
-from node.runtime.oci.cgroups import ROOT, Cgroups, container_path
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.copying import freezer, freezing
-from node.volumes.space.room import Room
-from node.volumes.trash.trash import Trash
-from node.volumes.upkeep import health
 from steersman import quantity
 from steersman.clock import SystemClock
 from steersman.types.storage import PersistentVolumeClaim
 from steersman.v1 import node_pb2
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_node.host.isolation import in_thread
+from steersman_node.pods.worker import PodWorker
+from steersman_node.pressure.diskguard import DiskGuard
+from steersman_node.pressure.pausing import ContainerPauser
+from steersman_node.runtime.oci.cgroups import ROOT, Cgroups, container_path
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.copying import freezer, freezing
+from steersman_node.volumes.space.room import Room
+from steersman_node.volumes.trash.trash import Trash
+from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk, free
 from tests.support.patience import until
 from tests.unit.node.conftest import Node, make_pod

@@ -9,19 +9,19 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.diskimages import btrfs, btrfschunks, diskimage, loopdevices
-from node.volumes.margins import margin
-from node.volumes.records import inventory
-from node.volumes.space.room import Room
-from node.volumes.upkeep import health, preparation
-from node.volumes.upkeep.marginkeeper import MarginKeeper
 from steersman.clock import SystemClock
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import btrfs, btrfschunks, diskimage, loopdevices
+from steersman_node.volumes.margins import margin
+from steersman_node.volumes.records import inventory
+from steersman_node.volumes.space.room import Room
+from steersman_node.volumes.upkeep import health, preparation
+from steersman_node.volumes.upkeep.marginkeeper import MarginKeeper
 from tests.integration.volumes.conftest import MIB
 from tests.support.patience import wait_until
 

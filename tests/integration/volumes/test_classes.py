@@ -9,17 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.diskimages import diskimage
-from node.volumes.layouts import ext4
-from node.volumes.plugin import VolumeUse
-from node.volumes.records import provisioned, shared
-from node.volumes.sources.hostpath import HostPathPlugin
-from node.volumes.upkeep import health
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
 from steersman_common.volumes.room import NoRoomError
+from steersman_node.host import mounts
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.layouts import ext4
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.records import provisioned, shared
+from steersman_node.volumes.sources.hostpath import HostPathPlugin
+from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
 from tests.support.oldvolumes import give_sparse_image
 from tests.support.patience import wait_until

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from node.volumes.files import archives
+from steersman_node.volumes.files import archives
 
 FS_GROUP = 2000
 NET_BIND_SERVICE = struct.pack("<5I", 0x02000000, 1 << 10, 0, 0, 0)  # a file capability

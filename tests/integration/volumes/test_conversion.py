@@ -20,17 +20,17 @@ from typing import Any
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.diskimages import loopdevices
-from node.volumes.records import inventory, lineage, provisioned, staging
-from node.volumes.transfer import conversion
 from steersman._files import write_atomically
 from steersman.types import Pod
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.local import RESERVED, SIZE
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import loopdevices
+from steersman_node.volumes.records import inventory, lineage, provisioned, staging
+from steersman_node.volumes.transfer import conversion
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.transfers import DESCRIBE, FILL, Frame, Peer, Start, TransferHost, shell
 from tests.interruptions import Result, Scenario, interrupt_each_step
@@ -44,8 +44,8 @@ START = Frame(volume_end={})
 RELEASED_AGENT = """
 import json, sys
 from pathlib import Path
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned, staging
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import provisioned, staging
 
 staging.sweep(Path(sys.argv[2]))
 provisioned.prepare(PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2]))

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from node.host.commands import run
-from node.volumes import layouts
-from node.volumes.diskimages import loopdevices
+from steersman_node.host.commands import run
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import loopdevices
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.devices import host_on
 from tests.integration.volumes.failoverhosts import needs_btrfs

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.volumes.files import quota
-from node.volumes.layouts.directory import NO_LIMIT_BYTES
-from node.volumes.trash import erasure
 from steersman_common.volumes.local import SIZE, UNLIMITED, WATCHED
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.volumes.files import quota
+from steersman_node.volumes.layouts.directory import NO_LIMIT_BYTES
+from steersman_node.volumes.trash import erasure
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk
 from tests.integration.volumes.failoverhosts import needs_btrfs
 

@@ -10,14 +10,14 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.pressure import claimgrowth, diskguard
-from node.volumes import layouts
-from node.volumes.copying import freezing
-from node.volumes.diskimages import diskimage
-from node.volumes.upkeep import health
 from steersman_common.volumes import local
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.pressure import claimgrowth, diskguard
+from steersman_node.volumes import layouts
+from steersman_node.volumes.copying import freezing
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import MIB, Disk, fill_at_once, free
 from tests.integration.volumes.guardhost import INODE_THRESHOLD, THRESHOLD, GuardedNode
 from tests.support.patience import until
@@ -147,7 +147,7 @@ async def test_an_agent_without_holds_resumes_a_held_container(host: GuardedNode
     await hold_runaway(host)
     await until(lambda: b"pod" in (host.notes / freezing.HELD_NOTE).read_bytes(), "the hold is noted")
     await host.node.kill()
-    start = "import pathlib, sys; from node.volumes import freezing; freezing.thaw(pathlib.Path(sys.argv[1]))"
+    start = "import pathlib, sys; from steersman_node.volumes import freezing; freezing.thaw(pathlib.Path(sys.argv[1]))"
     run(str(python), "-I", "-c", start, str(host.notes))
     await host.writes_on("app")
 

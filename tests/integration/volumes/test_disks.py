@@ -12,14 +12,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.host import mounts
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.files import disks, seenmounts
-from node.volumes.records import staging
-from node.volumes.trash import erasure
-from node.volumes.upkeep import health
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local, mountpoints
+from steersman_node.host import mounts
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.files import disks, seenmounts
+from steersman_node.volumes.records import staging
+from steersman_node.volumes.trash import erasure
+from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import Disk
 from tests.integration.volumes.transfers import Start, TransferHost
 

@@ -14,20 +14,20 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.host.commands import run
-from node.volumes import layouts
-from node.volumes.diskimages import btrfs, diskimage
-from node.volumes.failover import copies, snapshots, streams
-from node.volumes.failover.protocol import Question
-from node.volumes.layouts import ext4
-from node.volumes.records import lineage, provisioned
-from node.volumes.records.lineage import Stage
-from node.volumes.space import growth
-from node.volumes.transfer import export
-from node.volumes.upkeep import health, preparation
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.lineage import Lineage
+from steersman_node.host.commands import run
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import btrfs, diskimage
+from steersman_node.volumes.failover import copies, snapshots, streams
+from steersman_node.volumes.failover.protocol import Question
+from steersman_node.volumes.layouts import ext4
+from steersman_node.volumes.records import lineage, provisioned
+from steersman_node.volumes.records.lineage import Stage
+from steersman_node.volumes.space import growth
+from steersman_node.volumes.transfer import export
+from steersman_node.volumes.upkeep import health, preparation
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.integration.volumes.failoverhosts import NAME, TIME, Side, killed_at, needs_btrfs, next_stream, run_round
 from tests.integration.volumes.transfers import room_without_trash

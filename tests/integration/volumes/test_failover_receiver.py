@@ -13,14 +13,14 @@ from urllib.parse import parse_qsl, urlsplit
 import msgspec
 import pytest
 
-from node.host.commands import run
-from node.volumes import layouts
-from node.volumes.diskimages import btrfs
-from node.volumes.failover import copies, protocol, receiver
-from node.volumes.failover.protocol import Question
 from steersman.clock import ManualClock
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.failover import FailoverSource, SourceSpec
+from steersman_node.host.commands import run
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import btrfs
+from steersman_node.volumes.failover import copies, protocol, receiver
+from steersman_node.volumes.failover.protocol import Question
 from tests.integration.volumes.conftest import Disk
 from tests.integration.volumes.failoverhosts import NAME, TIME, Side, killed_at, needs_btrfs, next_stream, run_round
 from tests.integration.volumes.transfers import room_without_trash

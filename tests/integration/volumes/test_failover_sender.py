@@ -11,18 +11,18 @@ from urllib.parse import urlencode
 import msgspec
 import pytest
 
-from node.host.commands import run
-from node.volumes import layouts
-from node.volumes.copying import freezing
-from node.volumes.diskimages import btrfs
-from node.volumes.failover import copies, protocol, sender
-from node.volumes.failover.sender import Sender
-from node.volumes.records import provisioned
-from node.volumes.records.lineage import Stage
 from steersman.clock import ManualClock
 from steersman_common.process.cancellation import cancel_all
 from steersman_common.transport.httpserver import Response
 from steersman_common.volumes import failover, local
+from steersman_node.host.commands import run
+from steersman_node.volumes import layouts
+from steersman_node.volumes.copying import freezing
+from steersman_node.volumes.diskimages import btrfs
+from steersman_node.volumes.failover import copies, protocol, sender
+from steersman_node.volumes.failover.sender import Sender
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.records.lineage import Stage
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.failoverhosts import NAME, TIME, Side, needs_btrfs
 from tests.integration.volumes.transfers import room_without_trash

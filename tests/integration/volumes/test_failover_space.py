@@ -9,20 +9,20 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.volumes.diskimages import btrfs, diskimage
-from node.volumes.failover import copies, snapshots
-from node.volumes.records import inventory, lineage, provisioned
-from node.volumes.space.reservations import Reservations
-from node.volumes.space.room import Room
-from node.volumes.upkeep import health, preparation
-from node.volumes.upkeep.trimming import OrphanTrimmer
 from steersman.clock import ManualClock
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.listing import lineage_in
 from steersman_common.volumes.room import NoRoomError
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.volumes.diskimages import btrfs, diskimage
+from steersman_node.volumes.failover import copies, snapshots
+from steersman_node.volumes.records import inventory, lineage, provisioned
+from steersman_node.volumes.space.reservations import Reservations
+from steersman_node.volumes.space.room import Room
+from steersman_node.volumes.upkeep import health, preparation
+from steersman_node.volumes.upkeep.trimming import OrphanTrimmer
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.integration.volumes.failoverhosts import TIME, Side, needs_btrfs, next_stream, run_round
 

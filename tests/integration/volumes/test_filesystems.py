@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.volumes.layouts import ext4
-from node.volumes.sources import devicegrowth
-from node.volumes.sources.local import LocalPlugin
-from node.volumes.space import trashfiles
-from node.volumes.space.trashclones import apportioned
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.volumes.layouts import ext4
+from steersman_node.volumes.sources import devicegrowth
+from steersman_node.volumes.sources.local import LocalPlugin
+from steersman_node.volumes.space import trashfiles
+from steersman_node.volumes.space.trashclones import apportioned
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.devices import DEVICE_MIB, device_with, host_on
 from tests.integration.volumes.trashhost import Host

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from node.host.commands import run
-from node.volumes import layouts
-from node.volumes.diskimages import diskimage, loopdevices
-from node.volumes.records import provisioned
-from node.volumes.upkeep import health
 from steersman_common.volumes import failover, local
+from steersman_node.host.commands import run
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import diskimage, loopdevices
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk, fill_at_once
 from tests.integration.volumes.failoverhosts import needs_btrfs
 from tests.support.patience import wait_until

@@ -11,14 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.plugin import VolumeUse
-from node.volumes.records import provisioned
-from node.volumes.sources.nfs import NfsPlugin
-from node.volumes.trash import erasure
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.sources.nfs import NfsPlugin
+from steersman_node.volumes.trash import erasure
 from tests.integration.volumes.conftest import MIB, Disk, fill
 from tests.integration.volumes.transfers import Frame, Start, TransferHost
 

@@ -12,18 +12,18 @@ from typing import TextIO
 
 import pytest
 
-from node.host.commands import run
-from node.podspec.surroundings import Surroundings
-from node.volumes import layouts
-from node.volumes.diskimages import diskimage
-from node.volumes.layouts import ext4, superblock
-from node.volumes.plugin import VolumeUse
-from node.volumes.records import deletion, inventory, provisioned, shared
-from node.volumes.sources.local import LocalPlugin
-from node.volumes.upkeep import health
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
+from steersman_node.host.commands import run
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.layouts import ext4, superblock
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.records import deletion, inventory, provisioned, shared
+from steersman_node.volumes.sources.local import LocalPlugin
+from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import MIB, Disk, fill, free, small_disk
 from tests.support.patience import wait_until
 

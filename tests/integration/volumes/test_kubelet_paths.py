@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.pods import podlogs
-from node.podspec.surroundings import Surroundings
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.pods.kubeletpaths import KUBELET_STATE
-from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.core import Container
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_node.host import mounts
+from steersman_node.pods import podlogs
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.pods.kubeletpaths import KUBELET_STATE
+from steersman_node.volumes.pods.volumes import Volumes
 
 VOLUMES = [
     {"name": "scratch", "emptyDir": {}},

@@ -11,17 +11,17 @@ from typing import Any
 
 import pytest
 
-from node.host import mounts
-from node.podspec.surroundings import Surroundings
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.interface import VolumeError
-from node.volumes.labpaths import labcopy
-from node.volumes.labpaths.labdisk import LabDisk
-from node.volumes.pods.volumes import Volumes
-from node.volumes.records import provisioned
-from node.volumes.sources import handmade
 from steersman.types import Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_node.host import mounts
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.interface import VolumeError
+from steersman_node.volumes.labpaths import labcopy
+from steersman_node.volumes.labpaths.labdisk import LabDisk
+from steersman_node.volumes.pods.volumes import Volumes
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.sources import handmade
 from tests.support.objects import stored_pod
 
 USER = 1000

@@ -10,13 +10,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.records import inventory, lineage, provisioned
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.volumes.lineage import Ancestry, Lineage, Relation
 from steersman_common.volumes.listing import lineage_in
 from steersman_common.volumes.local import LOSS_ACCEPTED
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.records import inventory, lineage, provisioned
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 
 Document = dict[str, Any]

@@ -13,23 +13,23 @@ from pathlib import Path
 
 import pytest
 
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.diskimages import btrfs, btrfschunks, diskimage
-from node.volumes.failover import snapshots
-from node.volumes.failover.protocol import Question
-from node.volumes.margins import holes, margin
-from node.volumes.records import provisioned
-from node.volumes.records.lineage import Stage
-from node.volumes.space import trashfiles
-from node.volumes.space.reservations import Reservations
-from node.volumes.upkeep import preparation
-from node.volumes.upkeep.marginkeeper import MarginKeeper
-from node.volumes.upkeep.trimming import OrphanTrimmer
 from steersman.clock import SystemClock
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.diskimages import btrfs, btrfschunks, diskimage
+from steersman_node.volumes.failover import snapshots
+from steersman_node.volumes.failover.protocol import Question
+from steersman_node.volumes.margins import holes, margin
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.records.lineage import Stage
+from steersman_node.volumes.space import trashfiles
+from steersman_node.volumes.space.reservations import Reservations
+from steersman_node.volumes.upkeep import preparation
+from steersman_node.volumes.upkeep.marginkeeper import MarginKeeper
+from steersman_node.volumes.upkeep.trimming import OrphanTrimmer
 from tests.integration.volumes.conftest import MIB, Disk, ext4_disk, fill_at_once, free, small_disk
 from tests.integration.volumes.failoverhosts import needs_btrfs
 from tests.integration.volumes.marginhosts import GIB, NODE, Claim, Node
@@ -150,7 +150,9 @@ def test_margins_leave_the_floor_and_give_way_to_other_data(disk: Disk) -> None:
 def test_margins_give_way_to_a_reservation_only_if_it_then_fits(
     disk: Disk, size: str, can_fit: bool, monkeypatch
 ) -> None:
-    monkeypatch.setattr("node.volumes.margins.margin._margins", {})  # earlier tests' disks had the same device
+    monkeypatch.setattr(
+        "steersman_node.volumes.margins.margin._margins", {}
+    )  # earlier tests' disks had the same device
     node = Node(ext4_disk(disk, 1600), threshold=200 * MIB)
     claim = node.claim()
     with_margin = claim.allocated
@@ -175,7 +177,7 @@ def test_margins_give_way_to_a_reservation_only_if_it_then_fits(
 
 
 def test_a_reservation_that_does_not_wait_leaves_the_margins_alone(disk: Disk, monkeypatch) -> None:
-    monkeypatch.setattr("node.volumes.margins.margin._margins", {})
+    monkeypatch.setattr("steersman_node.volumes.margins.margin._margins", {})
     node = Node(ext4_disk(disk, 1600), threshold=200 * MIB)
     node.claim()
     document = node.assign(2, "200Mi").volume.to_dict()
@@ -410,8 +412,8 @@ def test_a_fast_writer_gets_no_room_at_the_cost_of_the_trash(disk: Disk) -> None
 IN_0_9_0 = """
 import json, sys
 from pathlib import Path
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import health, provisioned
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import health, provisioned
 volume, notes = PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2])
 provisioned.prepare(volume, notes, lambda _: 0)
 state = health.observe(volume, notes, lambda _: 0)

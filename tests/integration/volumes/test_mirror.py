@@ -15,22 +15,22 @@ from pathlib import Path
 
 import pytest
 
-from lab import cgroups
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes import layouts
-from node.volumes.copying import filecopy, freezing
-from node.volumes.diskimages import loopdevices
-from node.volumes.files import quota
-from node.volumes.layouts.directory import NO_LIMIT_BYTES
-from node.volumes.records import provisioned
-from node.volumes.space.room import Allowance
-from node.volumes.transfer import changes, export, inodecopy, mirror
-from node.volumes.transfer.mirror import Mirror
-from node.volumes.upkeep import clones, preparation
 from steersman_common.volumes import failover
 from steersman_common.volumes.local import COPY_OF
+from steersman_lab import cgroups
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes import layouts
+from steersman_node.volumes.copying import filecopy, freezing
+from steersman_node.volumes.diskimages import loopdevices
+from steersman_node.volumes.files import quota
+from steersman_node.volumes.layouts.directory import NO_LIMIT_BYTES
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.space.room import Allowance
+from steersman_node.volumes.transfer import changes, export, inodecopy, mirror
+from steersman_node.volumes.transfer.mirror import Mirror
+from steersman_node.volumes.upkeep import clones, preparation
 from tests.integration.backup.layered import RECENT_S, describe
 from tests.integration.volumes import writer
 from tests.integration.volumes.conftest import detach_images

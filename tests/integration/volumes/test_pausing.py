@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from lab import cgroups
-from node.volumes.copying import freezing
+from steersman_lab import cgroups
+from steersman_node.volumes.copying import freezing
 from tests.support.patience import wait_until
 
 

@@ -12,16 +12,16 @@ from typing import Any
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.volumes import layouts
-from node.volumes.diskimages import btrfs, diskimage, loopdevices
-from node.volumes.layouts import ext4, superblock
-from node.volumes.plugin import VolumeUse
-from node.volumes.records import provisioned
-from node.volumes.transfer import export
-from node.volumes.upkeep import health
 from steersman_common.volumes import local
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import btrfs, diskimage, loopdevices
+from steersman_node.volumes.layouts import ext4, superblock
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.transfer import export
+from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import MIB, Disk, fill, small_disk
 from tests.support.patience import wait_until
 

@@ -6,19 +6,19 @@ import json
 
 import pytest
 
-from control.controllers.storage import trash as trash_controller
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.failover import copies
-from node.volumes.plugin import VolumeUse
-from node.volumes.pods.volumes import PROVISIONED_RECORDS
-from node.volumes.records import inventory, provisioned
-from node.volumes.sources.local import LocalPlugin
-from node.volumes.space import trashfiles
-from node.volumes.trash import erasure
 from steersman.document import Document
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.trash import TRASHED, TrashedVolume
+from steersman_control.controllers.storage import trash as trash_controller
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.failover import copies
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.pods.volumes import PROVISIONED_RECORDS
+from steersman_node.volumes.records import inventory, provisioned
+from steersman_node.volumes.sources.local import LocalPlugin
+from steersman_node.volumes.space import trashfiles
+from steersman_node.volumes.trash import erasure
 from tests.compatibility import released_data as samples
 from tests.integration.volumes.conftest import Disk
 from tests.support.releases import releases_since

@@ -12,15 +12,15 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.copying import imagedata
-from node.volumes.diskimages import diskimage
-from node.volumes.records import provisioned
-from node.volumes.transfer import export
-from node.volumes.upkeep import clones, health
 from steersman_common.volumes import local
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.copying import imagedata
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.transfer import export
+from steersman_node.volumes.upkeep import clones, health
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.devices import host_on
 from tests.integration.volumes.trashhost import THRESHOLD, Host

@@ -16,21 +16,21 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.host.commands import run
-from node.host.isolation import in_thread
-from node.state.assignments import Assignments
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.copying import filecopy
-from node.volumes.diskimages import diskimage
-from node.volumes.files import archives
-from node.volumes.records import deletion, provisioned, staging
-from node.volumes.transfer.streams import VolumeStreams
-from node.volumes.upkeep import clones, health, preparation
-from node.volumes.upkeep.provisioner import ProvisionedVolumes
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
 from steersman_common.volumes.archives import BLOCK_FILE
 from steersman_common.volumes.room import NoRoomError, disk_id
+from steersman_node.host.commands import run
+from steersman_node.host.isolation import in_thread
+from steersman_node.state.assignments import Assignments
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.copying import filecopy
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.files import archives
+from steersman_node.volumes.records import deletion, provisioned, staging
+from steersman_node.volumes.transfer.streams import VolumeStreams
+from steersman_node.volumes.upkeep import clones, health, preparation
+from steersman_node.volumes.upkeep.provisioner import ProvisionedVolumes
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.transfers import Frame, Start
 from tests.integration.volumes.trashhost import Host

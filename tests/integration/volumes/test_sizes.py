@@ -12,17 +12,17 @@ from subprocess import PIPE
 
 import pytest
 
-from node.host import mounts
-from node.host.commands import run
-from node.volumes import layouts
-from node.volumes.diskimages import diskimage, loopdevices
-from node.volumes.layouts import ext4, superblock
-from node.volumes.records import provisioned
-from node.volumes.trash import erasure
-from node.volumes.upkeep import preparation
 from steersman._files import write_atomically
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import RESERVED, SIZE
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.volumes import layouts
+from steersman_node.volumes.diskimages import diskimage, loopdevices
+from steersman_node.volumes.layouts import ext4, superblock
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.trash import erasure
+from steersman_node.volumes.upkeep import preparation
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.support.patience import wait_until
 

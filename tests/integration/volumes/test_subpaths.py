@@ -6,11 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.host import mounts
-from node.podspec.surroundings import Surroundings
-from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_node.host import mounts
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.volumes.pods.volumes import Volumes
 
 
 @pytest.fixture
@@ -86,7 +86,7 @@ def test_a_pod_is_torn_down_although_its_sub_path_is_stale(volumes, host, monkey
 def test_the_hosts_disk_stays_mounted_if_the_agent_was_killed_while_it_mounted(volumes, host, monkeypatch):
     mounts.mount_tmpfs(host / "logs/disk")
     with monkeypatch.context() as killed:
-        killed.setattr("node.volumes.files.subpath.isolate", Mock())
+        killed.setattr("steersman_node.volumes.files.subpath.isolate", Mock())
         source_of(volumes, host)
     volumes.tear_down("u")
     assert mounts.mounts_below(host.parent) == [host / "logs/disk", host]

@@ -7,11 +7,11 @@ import sys
 
 import pytest
 
-from node.host import mounts
-from node.volumes.diskimages import loopdevices
-from node.volumes.pods.kubeletpaths import KubeletPaths
-from node.volumes.pods.volumes import Volumes
 from steersman_common.kubelet.sources import ConfigError
+from steersman_node.host import mounts
+from steersman_node.volumes.diskimages import loopdevices
+from steersman_node.volumes.pods.kubeletpaths import KubeletPaths
+from steersman_node.volumes.pods.volumes import Volumes
 
 
 @pytest.mark.parametrize("data_dir", ["state", "link"])
@@ -33,8 +33,8 @@ def test_mount_points_can_have_any_bytes(tmp_path):
     script = r"""
 import os
 from pathlib import Path
-from node.checks import storage
-from node.host import mounts
+from steersman_node.checks import storage
+from steersman_node.host import mounts
 
 points = [Path.cwd() / os.fsdecode(name) for name in (b"caf\xe9", b"a\rb", b"a - b", "a\u2028b".encode())]
 for point in points:

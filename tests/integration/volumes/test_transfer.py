@@ -17,19 +17,19 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab import cgroups
-from node.host import mounts
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.copying import freezer, freezing
-from node.volumes.diskimages import loopdevices
-from node.volumes.files import archives
-from node.volumes.records import inventory, replaced, shared, staging
-from node.volumes.transfer import export, volumecopy
 from steersman.types import Node, Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.listing import compare
 from steersman_common.volumes.local import LAYOUT, RESERVED, SIZE
 from steersman_common.volumes.room import Space
+from steersman_lab import cgroups
+from steersman_node.host import mounts
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.copying import freezer, freezing
+from steersman_node.volumes.diskimages import loopdevices
+from steersman_node.volumes.files import archives
+from steersman_node.volumes.records import inventory, replaced, shared, staging
+from steersman_node.volumes.transfer import export, volumecopy
 from steersman_storage.volumes.orphaned import affinity
 from tests.integration.volumes.transfers import DESCRIBE, FILL, Frame, Peer, Start, TransferHost, shell
 from tests.support.patience import wait_until
@@ -38,8 +38,8 @@ MIB = 1 << 20
 DYING_AGENT = """
 import os, signal, sys
 from pathlib import Path
-from node.volumes.copying import freezing
-from node.volumes.records import staging
+from steersman_node.volumes.copying import freezing
+from steersman_node.volumes.records import staging
 
 place, notes = map(Path, sys.argv[1:3])
 with staging.staged(place, "backup", notes) as copy:

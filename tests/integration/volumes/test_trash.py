@@ -10,19 +10,19 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from node.host import mounts
-from node.host.commands import run
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.diskimages import diskimage
-from node.volumes.records import pathusers, provisioned, staging
-from node.volumes.sources import handmade
-from node.volumes.space import trashfiles
-from node.volumes.space.reservations import Reservations
-from node.volumes.trash import erasure
-from node.volumes.upkeep import health, preparation
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.trash import NAMESPACE_UID, RESTORED_FROM, TrashedVolume
+from steersman_node.host import mounts
+from steersman_node.host.commands import run
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.records import pathusers, provisioned, staging
+from steersman_node.volumes.sources import handmade
+from steersman_node.volumes.space import trashfiles
+from steersman_node.volumes.space.reservations import Reservations
+from steersman_node.volumes.trash import erasure
+from steersman_node.volumes.upkeep import health, preparation
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.trashhost import Host
 from tests.support.patience import until

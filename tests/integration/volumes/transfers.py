@@ -13,18 +13,18 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
-from lab import cgroups
-from node.host.commands import run
-from node.state.assignments import Assignments
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.records import provisioned
-from node.volumes.space.room import Room
-from node.volumes.transfer.streams import VolumeStreams
-from node.volumes.upkeep import preparation
 from steersman.clock import ManualClock
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.volumes.failover import REPLICATED
 from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+from steersman_lab import cgroups
+from steersman_node.host.commands import run
+from steersman_node.state.assignments import Assignments
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.records import provisioned
+from steersman_node.volumes.space.room import Room
+from steersman_node.volumes.transfer.streams import VolumeStreams
+from steersman_node.volumes.upkeep import preparation
 from tests.support.oldvolumes import give_sparse_image
 
 Frame, Start = pb.StreamFrame, pb.VolumesStart

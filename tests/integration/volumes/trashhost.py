@@ -10,16 +10,16 @@ from unittest.mock import Mock
 
 from msgspec.structs import replace
 
-from node.host.isolation import in_thread
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.records import provisioned, shared
-from node.volumes.space.room import Room
-from node.volumes.trash.trash import Trash
-from node.volumes.upkeep import health, preparation
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_node.host.isolation import in_thread
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.records import provisioned, shared
+from steersman_node.volumes.space.room import Room
+from steersman_node.volumes.trash.trash import Trash
+from steersman_node.volumes.upkeep import health, preparation
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
 
 THRESHOLD = 26 * MIB  # for evictions; below 16 MiB, the disk is about to be full

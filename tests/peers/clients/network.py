@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from bench.peers.host import network_of
-from lab import balancer, network
-from lab.topology import REST_PORT
+from steersman_lab import balancer, network
+from steersman_lab.topology import REST_PORT
 from tests.check.runs import ENDS_WITH_PARENT
 from tests.differential.engine.client import Cluster, Response
 from tests.e2e.raised import Lab, eventually
@@ -34,7 +34,7 @@ class Balancer:
         balancer.write_routes(self._routes_file, {self._address: backends})
 
     def _start(self) -> subprocess.Popen[bytes]:
-        command = (sys.executable, "-m", "lab.balancer", self._lab.topology.switch, str(self._routes_file))
+        command = (sys.executable, "-m", "steersman_lab.balancer", self._lab.topology.switch, str(self._routes_file))
         process = subprocess.Popen([*ENDS_WITH_PARENT, *self._lab.switch_argv(*command)])
         eventually(lambda: self._lab.from_switch("ss", "-Hltn", "src", self._address).stdout, "the balancer listens")
         return process

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import faults
+from steersman_lab import faults
 from tests.differential import servers
 from tests.differential.engine.client import Cluster
 from tests.e2e.labs import assert_no_traceback, raised

@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from control.ingress.gateway.definitions import CONTROLLER, GROUP
 from steersman import Client
 from steersman.document import Document
 from steersman.testing import Cluster, local_cluster
+from steersman_control.ingress.gateway.definitions import CONTROLLER, GROUP
 from tests.support.patience import wait_until
 
 pytestmark = [pytest.mark.suite("gitops"), pytest.mark.needs("go")]

@@ -23,12 +23,12 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from control.api.rest import openapi_lean
 from steersman import _https, config
 from steersman._manifestfiles import read_objects
 from steersman.document import Document
 from steersman.testing import Cluster, local_cluster
 from steersman_common.changes import LAST_APPLIED
+from steersman_control.api.rest import openapi_lean
 
 PREFIX = "compared-"
 LEAN = {"User-Agent": f"kubectl/v{max(openapi_lean.COMPARED)}.0", openapi_lean.COMMAND_HEADER: "kubectl apply"}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.rest import openapi_lean
 from steersman._manifestfiles import read_objects
 from steersman.testing import local_cluster
+from steersman_control.api.rest import openapi_lean
 from tests.peers.kubectl import leanpatches
 from tests.peers.kubectl.versions import ROOT, found
 

@@ -1,6 +1,6 @@
 """The Ingresses and requests of the comparison. Each host has one subject.
 
-A request's `differs` names a difference that docs/reference/ingress-nginx.md or `control.ingress.nginx` lists.
+A request's `differs` names a difference that docs/reference/ingress-nginx.md or `steersman_control.ingress.nginx` lists.
 Its `report` is the public bug report that it was written after.
 """
 

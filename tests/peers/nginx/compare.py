@@ -12,10 +12,10 @@ from base64 import b64encode
 from contextlib import suppress
 from pathlib import Path
 
-from control.ingress.nginx import globalsettings
-from node.envoy.secrets import Pair, self_signed
 from steersman.types import Secret
 from steersman.types.ingress import Ingress
+from steersman_control.ingress.nginx import globalsettings
+from steersman_node.envoy.secrets import Pair, self_signed
 from tests.integration.envoy.conftest import Node
 from tests.peers.nginx import template
 from tests.peers.nginx.cases import SCENARIOS, Request, Scenario, Site

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.images import LOADER_CACHE, File
+from steersman_lab.images import LOADER_CACHE, File
 
 # `busybox` is the dynamically linked one. The shell of busybox-static prefers its applets to the programs on the PATH.
 PACKAGES: Final = (

@@ -15,9 +15,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from lab import images
-from lab.images import BuiltImage, File
-from node.envoy.secrets import self_signed
+from steersman_lab import images
+from steersman_lab.images import BuiltImage, File
+from steersman_node.envoy.secrets import self_signed
 from tests.peers.upstream.debian import Debian
 from tests.peers.upstream.specs import Spec
 

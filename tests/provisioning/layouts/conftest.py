@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from installer.packing import Release
+from steersman_installer.packing import Release
 from tests.provisioning.layouts.internet import NAMESERVERS
 from tests.provisioning.layouts.layout import Layout, unpacked_release
 from tests.provisioning.plays import Site

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import TypeVar
 
-from lab.balancer import enter_network
+from steersman_lab.balancer import enter_network
 from tests.provisioning.layouts.layout import Layout
 from tests.provisioning.plays import ROOT
 

@@ -17,10 +17,10 @@ from itertools import count
 
 from dnslib import QTYPE, RCODE, RR, A, DNSRecord
 
-from lab import network
-from lab.balancer import enter_network
-from lab.registry_images import in_thread
-from lab.topology import Host, Topology
+from steersman_lab import network
+from steersman_lab.balancer import enter_network
+from steersman_lab.registry_images import in_thread
+from steersman_lab.topology import Host, Topology
 
 GATEWAY = "192.0.2.1"  # outside every public host's subnet, as at many providers
 CLIENT = "198.51.100.200"

@@ -11,10 +11,10 @@ import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from lab import hosts, images
-from lab.images import File
-from lab.topology import Host
 from steersman.document import Document
+from steersman_lab import hosts, images
+from steersman_lab.images import File
+from steersman_lab.topology import Host
 from tests.e2e.raised import eventually, pod, service
 from tests.provisioning.bare_host_init import DROPPED_CAPABILITIES
 from tests.provisioning.commands import give

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from lab.topology import Host
+from steersman_lab.topology import Host
 from tests.provisioning.layouts.layout import Layout
 from tests.support import manual
 

@@ -11,10 +11,10 @@ import time
 
 import pytest
 
-from lab.images import BuiltImage
-from monitoring.images import GRAFANA_IMAGE, PROMETHEUS_IMAGE
-from monitoring.targets import POOLS
-from monitoring.verification import HEALTH_PATH
+from steersman_lab.images import BuiltImage
+from steersman_monitoring.images import GRAFANA_IMAGE, PROMETHEUS_IMAGE
+from steersman_monitoring.targets import POOLS
+from steersman_monitoring.verification import HEALTH_PATH
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.monitored.programs import stand_in
 from tests.e2e.raised import eventually

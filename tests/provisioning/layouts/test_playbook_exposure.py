@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from installer.hostfacts import has_wireguard
+from steersman_installer.hostfacts import has_wireguard
 from tests.e2e.raised import eventually
 from tests.provisioning import grafana_package
 from tests.provisioning.commands import give

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from lab import network
+from steersman_lab import network
 from tests.provisioning.layouts import recipes, wire
 from tests.provisioning.layouts.layout import CLUSTER_PORTS, Layout
 from tests.provisioning.plays import COMMAND_S

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import subprocess
 
-from lab import hosts, network
-from lab.topology import Host
+from steersman_lab import hosts, network
+from steersman_lab.topology import Host
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import give
 from tests.provisioning.layouts.layout import Layout, inside

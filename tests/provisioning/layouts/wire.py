@@ -5,8 +5,8 @@ from __future__ import annotations
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
-from lab.balancer import enter_network
-from lab.topology import Host
+from steersman_lab.balancer import enter_network
+from steersman_lab.topology import Host
 from tests.provisioning.layouts.layout import FIRST_PORT, Layout
 
 ALL_PROTOCOLS = 3  # ETH_P_ALL

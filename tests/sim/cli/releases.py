@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from control.simulation.pods.host import Behavior
 from steersman.clock import SystemEntropy
 from steersman_cli.commands.workloads.rollout_history import Rollback
 from steersman_cli.compose.conversion._claims import SERVICE
@@ -15,6 +14,7 @@ from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.pods import composereleases
+from steersman_control.simulation.pods.host import Behavior
 from steersman_storage.updates import update_object
 from tests.sim.cli.shop import start_unrecorded
 

@@ -6,9 +6,6 @@ import hashlib
 
 import pytest
 
-from control.images import history
-from control.images.names import ImageNames, NamedImage
-from control.simulation.pods.host import Behavior
 from steersman.clock import SystemEntropy, rfc3339
 from steersman_cli.commands.workloads.rollout_history import Rollback
 from steersman_cli.compose.conversion.convert import convert
@@ -19,6 +16,9 @@ from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.network.virtualaddresses import ADDRESS_OF
 from steersman_common.pods import composereleases
 from steersman_common.wellknown import RESTARTED_AT
+from steersman_control.images import history
+from steersman_control.images.names import ImageNames, NamedImage
+from steersman_control.simulation.pods.host import Behavior
 from steersman_storage.updates import update_object
 
 ROLLBACK = {"update_config": {"failure_action": "rollback"}}
@@ -38,7 +38,7 @@ def digest(version):
 
 @pytest.fixture(autouse=True)
 def no_invented_digests(monkeypatch):
-    monkeypatch.setattr("control.simulation.pods.container._image_names", lambda image: (image, ""))
+    monkeypatch.setattr("steersman_control.simulation.pods.container._image_names", lambda image: (image, ""))
 
 
 def behavior(pod, _container, _run):

@@ -2,7 +2,6 @@
 
 import pytest
 
-from control.api.authorization import default_roles
 from steersman.clock import SystemEntropy
 from steersman_cli.compose.conversion._claims import PROJECT
 from steersman_cli.compose.conversion.convert import convert
@@ -11,6 +10,7 @@ from steersman_cli.compose.releases import _pinning
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.annotations import DNS_GROUP
+from steersman_control.api.authorization import default_roles
 from tests.sim.cli.releases import WAIT, Releases, plain, service
 from tests.sim.undo.world import simulated
 

@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.controllers.workloads.wake import state_of
 from steersman.types.proxy import STOPPED
 from steersman_cli.commands.insight.dashboardactions import Compose
 from steersman_cli.compose.conversion import _hosts
@@ -13,6 +12,7 @@ from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from steersman_common.network.holding import HOLD_REQUESTS
+from steersman_control.controllers.workloads.wake import state_of
 from tests.sim.cli.shop import HOST, Shop, no_invented_digests  # noqa: F401
 from tests.sim.undo.world import simulated
 

@@ -7,14 +7,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.failover.sender import Sender
 from steersman.testing import simulated_cluster
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.builder import affinity
 from steersman_common.volumes.listing import Listing
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.failover.sender import Sender
 from steersman_storage.backup.noderecovery import promotion
 from steersman_storage.backup.noderecovery.survey import Claim, Group
 from tests.e2e.advice import advised

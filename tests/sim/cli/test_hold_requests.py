@@ -2,10 +2,10 @@
 
 import pytest
 
-from control.ingress.gateway.definitions import CONTROLLER, GROUP, definitions
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman_common import scaledtozero
 from steersman_common.network.holding import HOLD_REQUESTS, MONITOR_PATHS
+from steersman_control.ingress.gateway.definitions import CONTROLLER, GROUP, definitions
 from tests.sim.undo.world import manifest, workload
 
 SERVICE = manifest("Service", "x", "spec: {ports: [{port: 80}]}")

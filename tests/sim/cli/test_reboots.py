@@ -10,9 +10,6 @@ from unittest.mock import AsyncMock
 import click
 import pytest
 
-from control.api.simulations import Start, chunks_of
-from control.simulation import session
-from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
 from steersman.simulation import Simulation
 from steersman.types import Node, Pod
@@ -23,6 +20,9 @@ from steersman_cli.commands.admin.reboots.effects import Allowed
 from steersman_cli.commands.admin.reboots.plan import control_plane_outages, plan_nodes
 from steersman_common.nodes.nodelabels import EXCLUDED
 from steersman_common.pods import stopping
+from steersman_control.api.simulations import Start, chunks_of
+from steersman_control.simulation import session
+from steersman_control.simulation.loop import SimulatedLoop
 from tests.sim.undo.world import CLAIM, POD, SETTINGS, caller, job, manifest, simulated, workload
 
 NODES = ["node-1", "node-2", "node-3"]

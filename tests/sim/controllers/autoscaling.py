@@ -7,8 +7,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from control.autoscale.prometheus.rules import Configuration, CustomRule, ExternalRule
 from steersman.types import Deployment, Event
+from steersman_control.autoscale.prometheus.rules import Configuration, CustomRule, ExternalRule
 
 QUEUE = {"type": "External", "external": {"metric": {"name": "queue"}, "target": {"type": "Value", "value": "100"}}}
 RULES = Configuration("http://prometheus", (CustomRule("rate", "rate"),), (ExternalRule("queue", "queue"),))

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.prometheus.source import Prometheus
-from control.simulation.cluster import SimulatedCluster
-from control.views.kinds import Pod
 from steersman.types import Node
+from steersman_control.autoscale.prometheus.source import Prometheus
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.views.kinds import Pod
 
 TURNS = 40  # turns of the event loop in which a change surely went through store, watch and cache
 RETRY_S = 0.2  # delays below this are back-offs

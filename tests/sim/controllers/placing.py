@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from control.api.scheduling import SchedulingHandlers
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_common.volumes import local
 from steersman_common.volumes.listing import Volume, compare
+from steersman_control.api.scheduling import SchedulingHandlers
 from steersman_storage import nodepages
 from steersman_storage.volumes import rehoming
 from steersman_storage.volumes.orphaned import VOLUMES

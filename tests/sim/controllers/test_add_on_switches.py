@@ -6,15 +6,6 @@ import asyncio
 
 import pytest
 
-from control.api.local import LocalTransport
-from control.api.simulations import Settings
-from control.ca.identity import MASTERS, Caller
-from control.controllers.manager import ControllerManager
-from control.controllers.network import announcer, loadbalancer
-from control.controllers.network.addresspool import parse_pool
-from control.member import bootstrap
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Service
@@ -22,6 +13,15 @@ from steersman_cli.doctor import addons as doctor
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.components import evidence, services, switches
 from steersman_common.process.cancellation import cancel_all
+from steersman_control.api.local import LocalTransport
+from steersman_control.api.simulations import Settings
+from steersman_control.ca.identity import MASTERS, Caller
+from steersman_control.controllers.manager import ControllerManager
+from steersman_control.controllers.network import announcer, loadbalancer
+from steersman_control.controllers.network.addresspool import parse_pool
+from steersman_control.member import bootstrap
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
 from tests.support import addons
 
 POOL = "192.0.2.1-192.0.2.9"

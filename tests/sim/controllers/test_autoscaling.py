@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.prometheus.source import Prometheus
-from control.simulation.nodes import SAMPLES_S
 from steersman import ApiError
 from steersman.types import Deployment
 from steersman.v1 import node_pb2
 from steersman_common.backups import savedobjects
 from steersman_common.pods import surges
+from steersman_control.autoscale.prometheus.source import Prometheus
+from steersman_control.simulation.nodes import SAMPLES_S
 from tests.sim.controllers.autoscaling import AT_ONCE, HPA, QUEUE, RULES, Monitoring, Scaled
 from tests.sim.controllers.conftest import deployment
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from control.views.kinds import Pod
 from steersman import ApiError
 from steersman.types import Deployment, EndpointSlice, Event, Namespace, Node, ReplicaSet
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.views.kinds import Pod
 from tests.sim.controllers.conftest import bring_back, deployment, service
 
 

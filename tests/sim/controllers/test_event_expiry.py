@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from control.controllers.cleanup import eventexpiry
+from steersman_control.controllers.cleanup import eventexpiry
 
 
 async def test_all_pages_expire_except_an_event_that_recurs_after_the_list(world: Any, monkeypatch: Any) -> None:

@@ -7,17 +7,17 @@ from typing import Any
 
 import pytest
 
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca import identity
-from control.controllers.manager import ControllerManager
-from control.controllers.nodes import nodelifecycle
-from control.store.local import LocalStore
 from steersman import ApiError, AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Event, Node, Pod
+from steersman_control.api.context import ApiContext
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca import identity
+from steersman_control.controllers.manager import ControllerManager
+from steersman_control.controllers.nodes import nodelifecycle
+from steersman_control.store.local import LocalStore
 from tests.support.patience import PATIENCE_S
 
 

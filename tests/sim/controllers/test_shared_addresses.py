@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from control.api.simulations import Settings
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
 from steersman_common.annotations import ANNOUNCED_BY
+from steersman_control.api.simulations import Settings
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
 
 SHARED_IPV6 = "2001:db8::1"
 NAMES = ("a", "b", "c", "d")

@@ -8,13 +8,6 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from control.api.simulations import Settings
-from control.controllers.framework.statusconflicts import UNDONE_MAX, WINDOW_S
-from control.controllers.manager import ControllerManager
-from control.controllers.network import announcer, loadbalancer
-from control.controllers.network.addresspool import parse_pool
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
 from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
@@ -22,6 +15,13 @@ from steersman_common.foreign.values import METALLB_WEBHOOK
 from steersman_common.network import nodebalancer
 from steersman_common.nodes.nodelabels import EXCLUDED
 from steersman_common.process.cancellation import cancel_all
+from steersman_control.api.simulations import Settings
+from steersman_control.controllers.framework.statusconflicts import UNDONE_MAX, WINDOW_S
+from steersman_control.controllers.manager import ControllerManager
+from steersman_control.controllers.network import announcer, loadbalancer
+from steersman_control.controllers.network.addresspool import parse_pool
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
 
 POOL = "192.0.2.1-192.0.2.9"
 CLEARED = {"loadBalancer": {"ingress": None}}

@@ -11,7 +11,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.controllers.storage import trash as controller
 from steersman import ApiError
 from steersman_cli.commands.apps.package import claims as package_claims
 from steersman_common.volumes import listing as volumelisting
@@ -19,6 +18,7 @@ from steersman_common.volumes import local
 from steersman_common.volumes.data import RESTORING, data_id, volume_state
 from steersman_common.volumes.local import ADOPTED
 from steersman_common.volumes.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
+from steersman_control.controllers.storage import trash as controller
 from steersman_storage import nodepages
 from steersman_storage.backup.contents.catalog import Manifest
 from steersman_storage.backup.repository.restic import BackupError

@@ -9,8 +9,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.sessions.documents import VolumeDocument
-from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
@@ -34,6 +32,8 @@ from steersman_common.volumes.local import (
     name_on_node,
 )
 from steersman_common.volumes.trash import PERIOD
+from steersman_control.sessions.documents import VolumeDocument
+from steersman_control.sessions.localvolumes import LocalVolumeReports
 from steersman_storage.volumes import loss, orphaned
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 

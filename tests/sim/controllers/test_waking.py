@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.prometheus.source import Prometheus
-from control.autoscale.waking import KEEP_AWAKE_S, KEEP_STARTING_S, REPORT_EXPIRY_S
-from control.controllers.workloads import podautoscaler
-from control.simulation.pods.host import Behavior
 from steersman.types import Deployment, StatefulSet
 from steersman.types.proxy import ASLEEP, STOPPED
 from steersman.v1 import node_pb2
 from steersman_common import scaledtozero
+from steersman_control.autoscale.prometheus.source import Prometheus
+from steersman_control.autoscale.waking import KEEP_AWAKE_S, KEEP_STARTING_S, REPORT_EXPIRY_S
+from steersman_control.controllers.workloads import podautoscaler
+from steersman_control.simulation.pods.host import Behavior
 from tests.sim.controllers.autoscaling import AT_ONCE, HPA, QUEUE, RULES, Monitoring, Scaled, autoscaler
 from tests.sim.controllers.conftest import deployment
 

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.controllers.network import loadbalancer
-from control.controllers.network.addresspool import parse_pool
 from steersman.clock import rfc3339
 from steersman.types import CronJob, Deployment, Event, Job, Pod, PodDisruptionBudget, Service
+from steersman_control.controllers.network import loadbalancer
+from steersman_control.controllers.network.addresspool import parse_pool
 
 POD = {"containers": [{"name": "c", "image": "i"}]}
 JOB = {"template": {"spec": {**POD, "restartPolicy": "Never"}}}

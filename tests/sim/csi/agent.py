@@ -16,20 +16,20 @@ from unittest.mock import Mock
 
 import msgspec
 
-from control.sessions.feed import Feeds
-from control.sessions.reports import StatusWriter
-from node.controlplane.reporter import Reporter
-from node.podspec.surroundings import Surroundings
-from node.state.assignments import Assignments
-from node.volumes.csi.manager import CSIManager
-from node.volumes.interface import AttachLimitExceeded, VolumeError
-from node.volumes.pods.volumes import Volumes
 from steersman import AsyncClient
 from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.notfound import or_none
 from steersman_common.process.cancellation import cancel_all
+from steersman_control.sessions.feed import Feeds
+from steersman_control.sessions.reports import StatusWriter
+from steersman_node.controlplane.reporter import Reporter
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.state.assignments import Assignments
+from steersman_node.volumes.csi.manager import CSIManager
+from steersman_node.volumes.interface import AttachLimitExceeded, VolumeError
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.sim.csi.driver import NAME, Killed, NodePlugin, Storage
 from tests.unit.control.sessions.plane import unpacked
 

@@ -12,16 +12,16 @@ from unittest.mock import patch
 
 import pytest
 
-from control.controllers.manager import ControllerManager
-from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
-from control.controllers.storage import attachdetach, persistentvolumes
-from control.sessions.feed import Feeds
-from control.sessions.reports import StatusWriter
-from control.simulation.cluster import SimulatedCluster
-from node.host import mounts
-from node.volumes.csi import driver, manager, records
 from steersman.types import Node, Pod
 from steersman_common.process.cancellation import cancel_all
+from steersman_control.controllers.manager import ControllerManager
+from steersman_control.controllers.nodes.tainteviction import OUT_OF_SERVICE
+from steersman_control.controllers.storage import attachdetach, persistentvolumes
+from steersman_control.sessions.feed import Feeds
+from steersman_control.sessions.reports import StatusWriter
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_node.host import mounts
+from steersman_node.volumes.csi import driver, manager, records
 from tests.sim.csi.agent import Agent, next_turn
 from tests.sim.csi.driver import Storage
 from tests.sim.csi.sidecars import Sidecars

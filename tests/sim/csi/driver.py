@@ -16,8 +16,8 @@ from typing import Any
 
 from grpc import StatusCode
 
-from node.volumes.csi import csi_pb2 as csi
-from node.volumes.csi.driver import Capability, DriverError
+from steersman_node.volumes.csi import csi_pb2 as csi
+from steersman_node.volumes.csi.driver import Capability, DriverError
 
 NAME = "disks.example.com"
 GIB = 1 << 30

@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
-from control.api.simulations import Start
-from control.ca.identity import MASTERS, Caller
-from control.simulation.fresh import FreshSimulation
-from control.simulation.loop import SimulatedLoop
-from control.simulation.pods.checkinghost import CheckingHost
-from control.simulation.pods.host import Behavior
+from steersman_control.api.simulations import Start
+from steersman_control.ca.identity import MASTERS, Caller
+from steersman_control.simulation.fresh import FreshSimulation
+from steersman_control.simulation.loop import SimulatedLoop
+from steersman_control.simulation.pods.checkinghost import CheckingHost
+from steersman_control.simulation.pods.host import Behavior
 
 APPLICATIONS = 6
 KINDS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Pod")

@@ -14,8 +14,8 @@ import random
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from control.insight.state import HealthMetrics, health
 from steersman.clock import ManualClock
+from steersman_control.insight.state import HealthMetrics, health
 from tests.sim.health.applications import run, running_applications
 
 FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))

@@ -13,10 +13,10 @@ from collections import defaultdict
 
 import pytest
 
-from control.insight.state import Collector, HealthMetrics
-from monitoring.alertmanager.configuration import SUMMARY
 from steersman.clock import ManualClock
 from steersman.types import Pod
+from steersman_control.insight.state import Collector, HealthMetrics
+from steersman_monitoring.alertmanager.configuration import SUMMARY
 from tests.integration.monitoring.promtool import RULES, check, expect, scenario
 from tests.sim.health.applications import run, running_applications
 

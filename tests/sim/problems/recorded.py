@@ -7,16 +7,16 @@ import functools
 import inspect
 from contextlib import asynccontextmanager
 
-from control.api.local import LocalTransport
-from control.api.simulations import Start
-from control.ca.identity import MASTERS, Caller
-from control.insight.health.cache import HealthCache
-from control.insight.problems.record import PREFIX
-from control.insight.problems.recorder import CAUSE, Recorder
-from control.simulation.fresh import FreshSimulation
 from steersman.client import AsyncClient
 from steersman.clock import ManualClock
 from steersman_common.process.cancellation import cancel_all
+from steersman_control.api.local import LocalTransport
+from steersman_control.api.simulations import Start
+from steersman_control.ca.identity import MASTERS, Caller
+from steersman_control.insight.health.cache import HealthCache
+from steersman_control.insight.problems.record import PREFIX
+from steersman_control.insight.problems.recorder import CAUSE, Recorder
+from steersman_control.simulation.fresh import FreshSimulation
 from tests.sim.health.applications import Application, ImageHost, run
 
 

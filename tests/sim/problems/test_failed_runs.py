@@ -2,10 +2,10 @@
 
 import pytest
 
-from control.controllers.workloads.failedruns import FAILED_RUN
-from control.simulation.pods.host import Behavior
 from steersman._mergepatch import merge_patch
 from steersman_common.backups.savedobjects import first_version
+from steersman_control.controllers.workloads.failedruns import FAILED_RUN
+from steersman_control.simulation.pods.host import Behavior
 from tests.sim.health.applications import Application
 from tests.sim.problems.recorded import simulated
 

@@ -8,9 +8,9 @@ from unittest import mock
 
 import pytest
 
-from control.insight.health import snapshot
-from control.insight.why.cluster.view import View
 from steersman.types import Event
+from steersman_control.insight.health import snapshot
+from steersman_control.insight.why.cluster.view import View
 from tests.sim.problems.recorded import simulated
 
 

@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from control.insight.problems import recorder
-from control.simulation.pods.host import Behavior
 from steersman.clock import parse_time
+from steersman_control.insight.problems import recorder
+from steersman_control.simulation.pods.host import Behavior
 from tests.sim.controllers.conftest import service
 from tests.sim.health.applications import KINDS, Application
 from tests.sim.problems.recorded import simulated
@@ -293,7 +293,7 @@ async def test_an_idle_cluster_is_not_judged_and_a_write_affects_only_its_namesp
 @pytest.mark.slow
 @simulated
 async def test_an_expired_record_is_deleted_in_a_quiet_namespace(world, monkeypatch):
-    monkeypatch.setattr("control.insight.problems.record.KEEP_MS", 100_000)
+    monkeypatch.setattr("steersman_control.insight.problems.record.KEEP_MS", 100_000)
     monkeypatch.setattr(recorder, "SWEEP_S", 60)
     await world.stop_recorder()
     world.start_recorder()

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from control.insight.health import cache
-from control.insight.problems import survey
-from control.insight.state import HealthMetrics
+from steersman_control.insight.health import cache
+from steersman_control.insight.problems import survey
+from steersman_control.insight.state import HealthMetrics
 from tests.sim.problems.recorded import simulated
 
 

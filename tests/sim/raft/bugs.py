@@ -7,15 +7,15 @@ from enum import Enum
 
 import msgspec
 
-from control.raft.core import Batch, Core, ReadState, Role
-from control.raft.interface import NotLeaderError
-from control.raft.messages import (
+from steersman_control.raft.core import Batch, Core, ReadState, Role
+from steersman_control.raft.interface import NotLeaderError
+from steersman_control.raft.messages import (
     EntryKind,
     HardState,
     Membership,
 )
-from control.raft.quorum import committed_index
-from control.raft.wal import Wal
+from steersman_control.raft.quorum import committed_index
+from steersman_control.raft.wal import Wal
 
 
 class Bug(Enum):

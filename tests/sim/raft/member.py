@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from control.raft.core import Batch, Core, CoreConfig, StoredState
-from control.raft.files import MemoryFiles
-from control.raft.interface import BusyError, NotLeaderError
-from control.raft.messages import (
+from steersman.clock import SeededEntropy
+from steersman_control.raft.core import Batch, Core, CoreConfig, StoredState
+from steersman_control.raft.files import MemoryFiles
+from steersman_control.raft.interface import BusyError, NotLeaderError
+from steersman_control.raft.messages import (
     Entry,
     InstallSnapshot,
     Membership,
     Message,
     SnapshotMeta,
 )
-from control.raft.wal import Wal
-from steersman.clock import SeededEntropy
+from steersman_control.raft.wal import Wal
 from tests.sim.raft.bugs import CORES, Bug, ForgetfulWal
 
 if TYPE_CHECKING:

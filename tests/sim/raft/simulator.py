@@ -22,11 +22,11 @@ import heapq
 import random
 from collections.abc import Callable
 
-from control.raft import membership as changes
-from control.raft.core import Core, Role
-from control.raft.files import MemoryFiles
-from control.raft.interface import MembershipError, NotLeaderError
-from control.raft.messages import (
+from steersman_control.raft import membership as changes
+from steersman_control.raft.core import Core, Role
+from steersman_control.raft.files import MemoryFiles
+from steersman_control.raft.interface import MembershipError, NotLeaderError
+from steersman_control.raft.messages import (
     InstallSnapshot,
     Membership,
     Message,

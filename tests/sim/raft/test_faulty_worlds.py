@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from control.raft.log import LostEntriesError
+from steersman_control.raft.log import LostEntriesError
 from tests.sim.raft.bugs import Bug
 from tests.sim.raft.simulator import RaftSimulation, ViolationError, run
 from tests.sim.raft.stalls import SCENARIOS, StallWorld

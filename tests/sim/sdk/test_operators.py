@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from control.api.authorization import reconcile as roles
-from control.api.authorization import reviews
 from steersman import ApiError
 from steersman.controller import Context, controller, manifests
 from steersman.models import ConfigMap, Deployment, Pod, Resource, Secret
 from steersman.testing import simulated_cluster
+from steersman_control.api.authorization import reconcile as roles
+from steersman_control.api.authorization import reviews
 from tests.sim.sdk.widgets import Widget, WidgetCluster, config_map, simulated, widget
 
 

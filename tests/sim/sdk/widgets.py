@@ -5,15 +5,15 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from control.api.local import LocalTransport
-from control.ca import identity
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.controller import Controller, manifests
 from steersman.controller._process import serve
 from steersman.models import ConfigMap, Model, ObjectMeta, Resource, field
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca import identity
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
 
 
 class WidgetSpec(Model):

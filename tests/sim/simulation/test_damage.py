@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from control.api.simulations import Start
-from control.ca.identity import MASTERS, Caller
-from control.simulation.fresh import FreshSimulation
-from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.v1 import simulation_pb2 as pb
+from steersman_control.api.simulations import Start
+from steersman_control.ca.identity import MASTERS, Caller
+from steersman_control.simulation.fresh import FreshSimulation
+from steersman_control.simulation.loop import SimulatedLoop
 from tests.sim.undo.world import definition, manifest
 
 SHOP = """

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.api.pythonpolicies.loaded import FAILURE_KEPT_S
 from steersman import ApiError
 from steersman._policyfile import policy_functions
 from steersman.testing import SimulatedCluster, simulated_cluster
+from steersman_control.api.pythonpolicies.loaded import FAILURE_KEPT_S
 from tests.support.objects import pod
 
 pytestmark = pytest.mark.slow

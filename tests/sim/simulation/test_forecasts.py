@@ -16,18 +16,18 @@ from typing import Any
 import click
 import pytest
 
-from control.api.simulations import Start, chunks_of
-from control.ca.identity import MASTERS, Caller
-from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
-from control.simulation.forecast import forecast
-from control.simulation.loop import SimulatedLoop
-from control.simulation.session import Simulation
 from steersman import ApiError, AsyncClient
 from steersman.clock import ManualClock
 from steersman.document import Document
 from steersman.simulation import Simulation as Copy
 from steersman.v1 import simulation_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
+from steersman_control.api.simulations import Start, chunks_of
+from steersman_control.ca.identity import MASTERS, Caller
+from steersman_control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
+from steersman_control.simulation.forecast import forecast
+from steersman_control.simulation.loop import SimulatedLoop
+from steersman_control.simulation.session import Simulation
 from steersman_storage.errors import OperationError
 from tests.support.seeds import seeds
 
@@ -138,7 +138,9 @@ def normalized(found: pb.Forecast) -> dict[str, Counter[Any]]:
 @pytest.mark.parametrize("seed", SEEDS)
 def test_what_is_foretold_is_what_happens(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     # A pod's UID decides between equally good nodes, and no forecast can know it.
-    monkeypatch.setattr("control.scheduler.decide._break_tie", lambda marks, tied, _: int(tied[marks[tied].argmin()]))
+    monkeypatch.setattr(
+        "steersman_control.scheduler.decide._break_tie", lambda marks, tied, _: int(tied[marks[tied].argmin()])
+    )
     dice = random.Random(seed)
     clock = ManualClock()
     loop = SimulatedLoop(clock)

@@ -10,16 +10,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.api.pythonpolicies import process
-from control.api.pythonpolicies.admission import PythonPolicies
-from control.api.pythonpolicies.controllers import RESYNC_S
-from control.api.pythonpolicies.definition import definition
-from control.simulation.cluster import SimulatedCluster as InProcessCluster
-from control.simulation.loop import SimulatedLoop
 from steersman import ApiError
 from steersman._policyfile import policy_functions
 from steersman.clock import ManualClock, parse_time
 from steersman.testing import SimulatedCluster, simulated_cluster
+from steersman_control.api.pythonpolicies import process
+from steersman_control.api.pythonpolicies.admission import PythonPolicies
+from steersman_control.api.pythonpolicies.controllers import RESYNC_S
+from steersman_control.api.pythonpolicies.definition import definition
+from steersman_control.simulation.cluster import SimulatedCluster as InProcessCluster
+from steersman_control.simulation.loop import SimulatedLoop
 from tests.support.objects import pod
 
 GOOD = """

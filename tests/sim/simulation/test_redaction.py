@@ -14,14 +14,14 @@ from typing import Any
 
 import pytest
 
-from control.api.reports import Reports
-from control.api.simulations import Settings
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
-from control.simulation.replay import Replay
-from control.store import snapshot
 from steersman.clock import ManualClock
 from steersman.frames import read_frame
+from steersman_control.api.reports import Reports
+from steersman_control.api.simulations import Settings
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
+from steersman_control.simulation.replay import Replay
+from steersman_control.store import snapshot
 from tests.support.testclusters import definition, named
 
 pytestmark = pytest.mark.slow

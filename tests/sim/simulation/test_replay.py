@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from control.api.reports import Reports
-from control.api.simulations import Settings
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
-from control.simulation.replay import Replay, main
 from steersman.clock import ManualClock
+from steersman_control.api.reports import Reports
+from steersman_control.api.simulations import Settings
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
+from steersman_control.simulation.replay import Replay, main
 
 PASSWORD = base64.b64encode(b"correct-horse").decode()
 SECRET = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "data": {"password": PASSWORD}}

@@ -7,11 +7,11 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any
 
-from control.api.scheduling import SchedulingHandlers
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient
 from steersman.clock import ManualClock
+from steersman_control.api.scheduling import SchedulingHandlers
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
 from tests.support.objects import pod
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "gang" / "scheduler.py"

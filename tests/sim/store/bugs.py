@@ -5,9 +5,9 @@ from __future__ import annotations
 from enum import Enum
 from typing import Any
 
-from control.raft.files import MemoryFile, MemoryFiles
-from control.store.embedded import EmbeddedStore
-from control.store.watch import Watcher, WatchHub
+from steersman_control.raft.files import MemoryFile, MemoryFiles
+from steersman_control.store.embedded import EmbeddedStore
+from steersman_control.store.watch import Watcher, WatchHub
 
 
 class StoreBug(Enum):

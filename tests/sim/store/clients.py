@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from control.store.interface import CompactedError, Put, StoreError, TooSlowError, Txn
 from steersman.client import AsyncClient, type_of
 from steersman.clock import SeededEntropy
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.store.interface import CompactedError, Put, StoreError, TooSlowError, Txn
 from tests.sim.linearizability import Call, Kind, Outcome, State
 from tests.sim.store.wire import Credentials
 

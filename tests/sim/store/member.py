@@ -11,21 +11,21 @@ from typing import TYPE_CHECKING, Any
 
 from prometheus_client import CollectorRegistry
 
-from control.api.context import ApiContext
-from control.api.grpc.forwarding import LeaderClient
-from control.api.grpc.forwarding_server import ForwardingServicer
-from control.api.grpc.servicers import ObjectsServicer
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.raft.core import Core
-from control.raft.files import File, MemoryFiles
-from control.raft.interface import RaftConfig, StateMachine
-from control.raft.messages import Entry, InstallSnapshot, Membership, Message
-from control.raft.metrics import RaftMetrics
-from control.raft.node import RaftNode
-from control.store.embedded import EmbeddedStore
-from control.store.mvcc import Budget, Mvcc
 from steersman.clock import SeededEntropy
+from steersman_control.api.context import ApiContext
+from steersman_control.api.grpc.forwarding import LeaderClient
+from steersman_control.api.grpc.forwarding_server import ForwardingServicer
+from steersman_control.api.grpc.servicers import ObjectsServicer
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.raft.core import Core
+from steersman_control.raft.files import File, MemoryFiles
+from steersman_control.raft.interface import RaftConfig, StateMachine
+from steersman_control.raft.messages import Entry, InstallSnapshot, Membership, Message
+from steersman_control.raft.metrics import RaftMetrics
+from steersman_control.raft.node import RaftNode
+from steersman_control.store.embedded import EmbeddedStore
+from steersman_control.store.mvcc import Budget, Mvcc
 from tests.sim.raft.member import SEGMENT_BYTES, SNAPSHOT_ENTRIES, TRAILING_ENTRIES, Member
 from tests.sim.store.bugs import HastyStore, LazyFiles, StoreBug
 from tests.sim.store.clients import StoreTail

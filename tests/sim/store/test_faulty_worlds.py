@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from control.raft.interface import RaftError
+from steersman_control.raft.interface import RaftError
 from tests.sim.raft.simulator import ViolationError
 from tests.sim.store.bugs import StoreBug
 from tests.sim.store.world import StoreWorld, run
@@ -42,7 +42,7 @@ def test_same_seed_same_world() -> None:
 
 
 def test_slow_disks_do_not_keep_members_from_electing() -> None:
-    """Every sync takes longer than the configured election time-out; elections adapt to that (`control.raft.disk_latency`)."""
+    """Every sync takes longer than the configured election time-out; elections adapt to that (`raft.disk_latency`)."""
     for seed in range(3):
         world = run(seed, disk_ms=600.0, size=3, pause_ms=5000.0, duration_ms=10_000.0, loss=0.0, slow=0.0)
         assert world.acknowledged > 0  # without it, nobody is ever elected

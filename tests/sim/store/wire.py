@@ -19,7 +19,7 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, member
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, member
 from tests.sim.store.loop import SimLoop
 
 KEEPALIVE_MS = 1500.0  # a connection over a cut link is given up after that

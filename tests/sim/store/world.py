@@ -27,12 +27,12 @@ from unittest import mock
 
 import msgspec
 
-from control.api.handlers import Handlers
-from control.raft.core import Core
-from control.raft.messages import Entry, InstallSnapshot, Membership, Message, VoteResponse
-from control.store import embedded
-from control.store.mvcc import Mvcc
 from steersman.transport import GrpcTransport
+from steersman_control.api.handlers import Handlers
+from steersman_control.raft.core import Core
+from steersman_control.raft.messages import Entry, InstallSnapshot, Membership, Message, VoteResponse
+from steersman_control.store import embedded
+from steersman_control.store.mvcc import Mvcc
 from tests.sim.linearizability import Call, History
 from tests.sim.raft.simulator import RaftSimulation
 from tests.sim.store.bugs import CuttingWatcher, DeafHub, StoreBug
@@ -96,9 +96,9 @@ class StoreWorld(RaftSimulation):
         planted.enter_context(mock.patch.object(embedded, "StoreMetrics", NoMetrics))
         match self.store_bug:
             case StoreBug.LOST_WATCH_EVENT:
-                planted.enter_context(mock.patch("control.store.applied_state.WatchHub", DeafHub))
+                planted.enter_context(mock.patch("steersman_control.store.applied_state.WatchHub", DeafHub))
             case StoreBug.SPLIT_REVISION:
-                planted.enter_context(mock.patch("control.store.watch.Watcher", CuttingWatcher))
+                planted.enter_context(mock.patch("steersman_control.store.watch.Watcher", CuttingWatcher))
             case _:
                 pass
 

@@ -6,10 +6,10 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api import simulations
-from control.controllers.cleanup import garbagecollector
 from steersman import ApiError, AsyncClient
 from steersman.undoing import Undoing
+from steersman_control.api import simulations
+from steersman_control.controllers.cleanup import garbagecollector
 from tests.sim.undo.world import CLAIM, POD, UndoCluster, definition, job, manifest, named, simulated, workload
 
 RBAC = "rbac.authorization.k8s.io/v1"

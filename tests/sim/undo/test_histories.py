@@ -14,9 +14,9 @@ from typing import NamedTuple
 
 import pytest
 
-from control.registry import REGISTRY
 from steersman import ApiError
 from steersman.document import Document
+from steersman_control.registry import REGISTRY
 from tests.sim.undo.world import UndoCluster, definition, manifest, simulate, simulated, workload
 from tests.support.kinds import EXAMPLES, example_of
 from tests.support.seeds import seeds

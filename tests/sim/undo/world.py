@@ -15,18 +15,18 @@ from typing import Any, TypeVar
 import msgspec
 import yaml
 
-from control.api.local import LocalTransport
-from control.api.simulations import Settings, Start, chunks_of
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
-from control.simulation.loop import SimulatedLoop
-from control.simulation.session import Simulation
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.document import Document
 from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.changes import LAST_APPLIED
+from steersman_control.api.local import LocalTransport
+from steersman_control.api.simulations import Settings, Start, chunks_of
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
+from steersman_control.simulation.session import Simulation
 
 R = TypeVar("R")
 

@@ -4,11 +4,11 @@ import itertools
 
 import pytest
 
-from control.api.simulations import Start
-from control.ca.identity import MASTERS, Caller
-from control.simulation.fresh import FreshSimulation
-from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
+from steersman_control.api.simulations import Start
+from steersman_control.ca.identity import MASTERS, Caller
+from steersman_control.simulation.fresh import FreshSimulation
+from steersman_control.simulation.loop import SimulatedLoop
 from tests.sim.why.mistakes import TAINT, RegistryHost
 
 NUMBERS = itertools.count()

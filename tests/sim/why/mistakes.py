@@ -6,8 +6,8 @@ import os
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from control.simulation.pods.checkinghost import CheckingHost
-from control.simulation.pods.host import Behavior
+from steersman_control.simulation.pods.checkinghost import CheckingHost
+from steersman_control.simulation.pods.host import Behavior
 from tests.e2e.diagnoses.shorthand import manifest
 
 IMAGE = "shop/frontend:latest"

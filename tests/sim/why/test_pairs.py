@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from control.insight.health.pods import MAX_START_S
+from steersman_control.insight.health.pods import MAX_START_S
 from tests.sim.why.mistakes import OTHERS, TYPOS, Application, install
 from tests.unit.control.insight.why.world import above_evidence
 

@@ -25,8 +25,8 @@ FILES = {
 @pytest.mark.parametrize(
     ("file", "tests"),
     [
-        ("control/raft/log.py", {"unit", "sim/raft"}),
-        ("control/raft/table.json", {"unit", "sim/raft"}),
+        ("control/steersman_control/raft/log.py", {"unit", "sim/raft"}),
+        ("control/steersman_control/raft/table.json", {"unit", "sim/raft"}),
         ("tests/unit/test_core.py", {"unit/test_core.py"}),
         ("tests/unit/test_gone.py", set()),
         ("tests/support/objects.py", {"unit/test_core.py", "integration/rest"}),
@@ -47,7 +47,7 @@ def test_a_file_leads_to_its_tests(file, tests):
 
 @pytest.fixture
 def branch():
-    write("control/raft/log.py", "some text")
+    write("control/steersman_control/raft/log.py", "some text")
     git("init", "--initial-branch=main")
     git("add", ".")
     git("commit", "-m", "a")
@@ -56,9 +56,9 @@ def branch():
 
 @pytest.mark.usefixtures("branch")
 def test_a_moved_file_counts_in_both_places():
-    git("mv", "control/raft/log.py", "control/log.py")
+    git("mv", "control/steersman_control/raft/log.py", "control/log.py")
     git("commit", "-m", "b")
-    assert changed.files(Path.cwd()) == ["control/log.py", "control/raft/log.py"]
+    assert changed.files(Path.cwd()) == ["control/log.py", "control/steersman_control/raft/log.py"]
 
 
 @pytest.mark.usefixtures("branch")

@@ -7,7 +7,7 @@ import pytest
 from tests.mutation import areas, mutants, reach, trials
 from tests.mutation.reach import Reach
 
-FILE = "control/raft/quorum.py"  # a made-up file stands in for it
+FILE = "control/steersman_control/raft/quorum.py"  # a made-up file stands in for it
 SOURCE = """\
 LIMIT = 1
 

@@ -30,7 +30,7 @@ def discarded_by(change) -> set[str]:
         ("CHANGELOG.md", {"links"}),
         ("docs/reference/support.md", {"links"}),
         ("docs/guides/compose.md", EVERY_STEP),
-        ("control/main.py", EVERY_STEP),
+        ("control/steersman_control/main.py", EVERY_STEP),
         ("tests/e2e/größe.yaml", EVERY_STEP),
         ("tests/e2e/conftest.py", EVERY_STEP),
         ("tests/e2e/test_a.py", {"module", "guest", "links"}),

@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from control import cron
+from steersman_control import cron
 
 START = dt.datetime(2026, 2, 27, 23, 59, 30, tzinfo=dt.UTC)  # a Friday
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import click
 import pytest
 
-from control.main import main
+from steersman_control.main import main
 
 
 def commands(command: click.Command, path: str = "steer-control") -> Iterator[tuple[str, click.Command]]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from unittest.mock import patch
 
-from installer.commands.upgradecheck import Checks
-from installer.upgradecheck import downgrade
+from steersman_installer.commands.upgradecheck import Checks
+from steersman_installer.upgradecheck import downgrade
 from tests.support.clusters import bootstrapped
 
 LOST = "pv/data would stay resized down"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from installer.upgradecheck.hosts import HostFacts
-from installer.upgradecheck.state import Cluster
-from installer.upgradecheck.table import CHECKS, KINDS
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_installer.upgradecheck.hosts import HostFacts
+from steersman_installer.upgradecheck.state import Cluster
+from steersman_installer.upgradecheck.table import CHECKS, KINDS
 from tests.support.clusters import bootstrapped
 
 UNIT = "control_unit=ExecStart=/bin/steer-control run\n"

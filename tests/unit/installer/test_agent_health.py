@@ -7,10 +7,10 @@ import socket
 
 import pytest
 
-from installer import agent
-from installer.flags import Flags
-from node.settings.listening import DEFAULTS, METRICS_FLAG
 from steersman_common.transport import httpserver
+from steersman_installer import agent
+from steersman_installer.flags import Flags
+from steersman_node.settings.listening import DEFAULTS, METRICS_FLAG
 
 
 async def healthy_agent(request: httpserver.Request) -> httpserver.Response:

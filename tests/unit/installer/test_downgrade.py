@@ -10,10 +10,6 @@ from unittest.mock import AsyncMock, Mock
 import click
 import pytest
 
-from installer import upgrade
-from installer.commands.upgradecheck import Checks
-from installer.upgradecheck import downgrade
-from installer.upgradecheck.report import STARTED
 from steersman.errors import unavailable
 from steersman.types import Pod, Service
 from steersman.types.storage import PersistentVolume
@@ -27,6 +23,10 @@ from steersman_common.pods.stopping import STOPPED_WORKLOAD
 from steersman_common.settings import spelled_out
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
+from steersman_installer import upgrade
+from steersman_installer.commands.upgradecheck import Checks
+from steersman_installer.upgradecheck import downgrade
+from steersman_installer.upgradecheck.report import STARTED
 from tests.support.clusters import bootstrapped
 from tests.unit.installer.checks import LOST, checks, with_shrunk_volume
 
@@ -116,7 +116,7 @@ async def test_a_claim_that_is_held_for_a_live_copy_warns_before_a_rollback_to_0
     ],
 )
 def test_a_development_build_may_have_or_lack_the_features_of_its_release(monkeypatch, current, target, is_lost):
-    monkeypatch.setattr("installer.upgradecheck.report.VERSION", "7.0.0")
+    monkeypatch.setattr("steersman_installer.upgradecheck.report.VERSION", "7.0.0")
     assert bool(downgrade.lost_features(current, target)) == is_lost
 
 

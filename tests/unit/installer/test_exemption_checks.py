@@ -9,13 +9,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.ingress.claims import digest
-from installer import restore
-from installer.upgradecheck import downgrade, hosts
-from installer.upgradecheck.report import examine
 from steersman.document import annotations_of
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_common.settings import DEFAULTS, RETIRED_SWITCHES
+from steersman_control.ingress.claims import digest
+from steersman_installer import restore
+from steersman_installer.upgradecheck import downgrade, hosts
+from steersman_installer.upgradecheck.report import examine
 from tests.support.clusters import bootstrapped
 from tests.unit.installer.clusters import affected, cluster_of, old_cluster
 

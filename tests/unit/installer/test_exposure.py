@@ -8,22 +8,21 @@ from pathlib import Path
 
 import pytest
 
-import steersman_servers
-from installer import encryption, hostfacts, join, setup
-from installer.bootstrap import Offer
-from installer.encryption import OFF, ON
-from installer.flags import Flags
-from installer.host import Host, InstallError, Layout
-from installer.options import server_flags
-from installer.settings import Settings
-from installer.units import AGENT
 from steersman.v1 import node_pb2
 from steersman_common.annotations import ALLOW_CLEAR_TEXT
 from steersman_common.network import ipfamilies
 from steersman_common.network.nat import Addresses
+from steersman_installer import encryption, hostfacts, join, setup
+from steersman_installer.bootstrap import Offer
+from steersman_installer.encryption import OFF, ON
+from steersman_installer.flags import Flags
+from steersman_installer.host import Host, InstallError, Layout
+from steersman_installer.options import server_flags
+from steersman_installer.settings import Settings
+from steersman_installer.units import AGENT
 from tests.unit.installer.clusters import UNIT, affected, old_cluster
 
-PLAYBOOK = runpy.run_path(str(steersman_servers.HOME / "ansible/roles/steersman/filter_plugins/encryption.py"))
+PLAYBOOK = runpy.run_path(str(Path(__file__).parents[3] / "ansible/roles/steersman/filter_plugins/encryption.py"))
 PUBLIC, OTHER_PUBLIC, PRIVATE = "203.0.113.10", "203.0.113.11", "10.0.0.10"
 OWN, OTHER = Addresses("own", PUBLIC), Addresses("other", OTHER_PUBLIC)
 ACCEPTED = {ALLOW_CLEAR_TEXT: "true"}

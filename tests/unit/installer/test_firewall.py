@@ -2,8 +2,8 @@
 
 import pytest
 
-from installer import firewall, frontends, hostfacts
-from installer.host import Host, Layout
+from steersman_installer import firewall, frontends, hostfacts
+from steersman_installer.host import Host, Layout
 
 ADDRESS, PORTS = "192.0.2.11", [6443, 7443]
 PRIVATE = "10.0.0.11"

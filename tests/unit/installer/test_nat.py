@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from installer import bootstrap, hostfacts, preflight
-from installer.flags import Flags
-from installer.host import Host, InstallError
+from steersman_installer import bootstrap, hostfacts, preflight
+from steersman_installer.flags import Flags
+from steersman_installer.host import Host, InstallError
 
 NAT = {"name": "eth0", "address": "10.0.2.15"}
 NAT_ROUTE = {"dev": "eth0", "gateway": "10.0.2.2", "prefsrc": "10.0.2.15", "metric": 100}

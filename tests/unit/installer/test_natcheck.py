@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from installer import bootstrap
-from installer.bootstrap import Bootstrap, UnreachableError
-from installer.host import InstallError
-from installer.natcheck import Situation, check_member, check_node
 from steersman.v1 import node_pb2
 from steersman_cli.machine.jointokens import JoinToken
 from steersman_common.network.nat import Addresses
+from steersman_installer import bootstrap
+from steersman_installer.bootstrap import Bootstrap, UnreachableError
+from steersman_installer.host import InstallError
+from steersman_installer.natcheck import Situation, check_member, check_node
 
 VPS = Addresses("vps", "203.0.113.1")
 OTHER_VPS = Addresses("other-vps", "203.0.113.2")

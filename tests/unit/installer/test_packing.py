@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from installer import packing
-from installer.host import InstallError
-from installer.packing import Platform
+from steersman_installer import packing
+from steersman_installer.host import InstallError
+from steersman_installer.packing import Platform
 
 
 def test_the_lock_file_names_every_installed_dependency_with_hashes():

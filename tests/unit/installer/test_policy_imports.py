@@ -5,7 +5,7 @@ import sys
 import pytest
 
 import steersman
-from installer.upgradecheck.policyimports import policy_imports
+from steersman_installer.upgradecheck.policyimports import policy_imports
 from tests.support.manual import ROOT
 from tests.unit.installer.clusters import affected, old_cluster
 

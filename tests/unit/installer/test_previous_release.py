@@ -11,16 +11,16 @@ from unittest.mock import AsyncMock, Mock
 import click
 import pytest
 
-from installer import upgrade, upgradeorder
-from installer.commands.upgradecheck import Checks
-from installer.flags import Flags
-from installer.host import Host, InstallError, Layout
-from installer.upgradecheck import report, state, table
 from steersman.errors import unavailable
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_installer import upgrade, upgradeorder
+from steersman_installer.commands.upgradecheck import Checks
+from steersman_installer.flags import Flags
+from steersman_installer.host import Host, InstallError, Layout
+from steersman_installer.upgradecheck import report, state, table
 
 THROUGH = f"First upgrade to {PREVIOUS_RELEASE}"
 BACK_THROUGH = f"go back to {PREVIOUS_RELEASE} first"

@@ -9,10 +9,10 @@ from ipaddress import ip_interface
 
 import pytest
 
-from installer import overlaps, ranges
-from installer.flags import Flags
-from installer.host import Host
-from node.checks import addresses
+from steersman_installer import overlaps, ranges
+from steersman_installer.flags import Flags
+from steersman_installer.host import Host
+from steersman_node.checks import addresses
 
 ADDRESS = "192.0.2.11"
 

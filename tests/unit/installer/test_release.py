@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from installer import hostfacts, packing, release
-from installer.host import Host, InstallError, Layout
+from steersman_installer import hostfacts, packing, release
+from steersman_installer.host import Host, InstallError, Layout
 
 
 @pytest.fixture
@@ -43,21 +43,20 @@ def test_a_release_does_not_fill_the_disk_of_running_applications(host, archive,
     assert not host.changes
 
 
-def test_the_dns_module_may_be_missing_but_not_broken(tmp_path):
+def test_a_release_with_a_broken_module_is_refused(tmp_path):
     venv.create(tmp_path, symlinks=True)
-    servers = packing.Platform.native().site_packages(tmp_path) / "steersman_servers"
+    servers = packing.Platform.native().site_packages(tmp_path)
 
     def add(module, text=""):
         path = servers / f"{module.replace('.', '/')}.py"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
 
-    add("__init__", "import sys; sys.path.insert(0, __path__[0])")
-    for module in release.SERVER_MODULES.split(", ")[1:]:
+    for module in release.SERVER_MODULES.split(", "):
         add(module)
-    release.compile_bytecode(tmp_path)  # like version 0.2.0, this release has no net.dns.process
+    release.compile_bytecode(tmp_path)
     (tmp_path / packing.COMPILED_FILE).unlink()
-    add("net.dns.process", "import a_missing_library")
+    add("steersman_net.dns.process", "import a_missing_library")
     with pytest.raises(InstallError, match="a_missing_library"):
         release.compile_bytecode(tmp_path)
     assert not (tmp_path / packing.COMPILED_FILE).exists()

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.gateway.addresses import OWN_ADDRESS, SHARED_ADDRESS
-from control.ingress.gateway.definitions import CONTROLLER
-from control.ingress.nginx.values import PREFIX
 from steersman_common.components import switches
 from steersman_common.network.nodebalancer import SERVED, SERVED_BY_NODES
+from steersman_control.ingress.gateway.addresses import OWN_ADDRESS, SHARED_ADDRESS
+from steersman_control.ingress.gateway.definitions import CONTROLLER
+from steersman_control.ingress.nginx.values import PREFIX
 from tests.support import addons
 from tests.unit.installer.clusters import affected, old_cluster
 

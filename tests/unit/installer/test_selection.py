@@ -5,15 +5,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.ca import files
-from installer import agent, units
-from installer import host as hosts
-from installer.host import InstallError, Layout
-from node.controlplane.credentials import Identity
 from steersman import config, kubeconfig
 from steersman.clock import SystemClock
 from steersman_cli import main
 from steersman_cli.machine import sudo
+from steersman_control.ca import files
+from steersman_installer import agent, units
+from steersman_installer import host as hosts
+from steersman_installer.host import InstallError, Layout
+from steersman_node.controlplane.credentials import Identity
 
 STARTED = "the command has begun"
 REFUSAL = "is not this machine's cluster (shop)"
@@ -35,7 +35,7 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Layout:
         "uninstall.volumes",
         "upgrade.installed_servers",
     ):
-        monkeypatch.setattr(f"installer.{first_step}", Mock(side_effect=InstallError(STARTED)))
+        monkeypatch.setattr(f"steersman_installer.{first_step}", Mock(side_effect=InstallError(STARTED)))
     monkeypatch.setenv("STEERSMAN_CONFIG", str(tmp_path / "config.yaml"))
     monkeypatch.delenv("SUDO_UID", raising=False)
     return layout

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from control.ca.files import PkiFolder
-from installer import bootstrap, member, preflight, reachability, setup, units
-from installer.flags import Flags
-from installer.host import Host, InstallError, Layout
-from installer.settings import Settings
-from installer.setup import Options, Plan
 from steersman_cli.machine.jointokens import JoinToken
+from steersman_control.ca.files import PkiFolder
+from steersman_installer import bootstrap, member, preflight, reachability, setup, units
+from steersman_installer.flags import Flags
+from steersman_installer.host import Host, InstallError, Layout
+from steersman_installer.settings import Settings
+from steersman_installer.setup import Options, Plan
 
 CA_HASH = f"sha256:{'ab' * 32}"
 LINKS = [

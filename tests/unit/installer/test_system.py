@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from installer import system
-from installer.host import FILES, Host, Layout
 from steersman.clock import SystemClock
+from steersman_installer import system
+from steersman_installer.host import FILES, Host, Layout
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 """An uninstall asks about all data on the host."""
 
-from installer import uninstall
-from installer.host import Host, Layout
+from steersman_installer import uninstall
+from steersman_installer.host import Host, Layout
 
 
 def test_a_failover_copy_counts_as_a_volume(tmp_path):

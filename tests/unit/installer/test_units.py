@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from installer import agent, member, preflight, units
-from installer.flags import Flag, Flags
-from installer.host import InstallError, Layout
-from node.checks import servers
+from steersman_installer import agent, member, preflight, units
+from steersman_installer.flags import Flag, Flags
+from steersman_installer.host import InstallError, Layout
+from steersman_node.checks import servers
 
 RELEASED_MEMBER = """[Service]
 EnvironmentFile=/srv/etc/first-start

@@ -8,14 +8,14 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from installer import member, units
-from installer.flags import Flags
-from installer.host import InstallError, Layout
-from installer.rollback import SAVED_FILE, Configuration, flags_for, report_changes
-from installer.upgrade import hosts_in_order, not_upgraded
 from steersman.errors import not_found
 from steersman.types import Lease, Node
 from steersman.v1 import cluster_pb2 as pb
+from steersman_installer import member, units
+from steersman_installer.flags import Flags
+from steersman_installer.host import InstallError, Layout
+from steersman_installer.rollback import SAVED_FILE, Configuration, flags_for, report_changes
+from steersman_installer.upgrade import hosts_in_order, not_upgraded
 
 OLD, NEW = "192.0.2.1", "192.0.2.2"
 

@@ -6,12 +6,12 @@ import datetime as dt
 
 import pytest
 
-from installer.upgradecheck import hosts
-from installer.upgradecheck.report import examine, judge
-from installer.upgradecheck.state import Affected
-from installer.upgradecheck.table import Check
 from steersman.version import VERSION
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_installer.upgradecheck import hosts
+from steersman_installer.upgradecheck.report import examine, judge
+from steersman_installer.upgradecheck.state import Affected
+from steersman_installer.upgradecheck.table import Check
 from tests.unit.installer.clusters import cluster_of, old_cluster
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
@@ -33,7 +33,7 @@ def breaks(_cluster):
 def only(monkeypatch):
     def use(*functions):
         checks = [Check(function, "a change", "a fix", PREVIOUS_RELEASE) for function in functions]
-        monkeypatch.setattr("installer.upgradecheck.report.CHECKS", checks)
+        monkeypatch.setattr("steersman_installer.upgradecheck.report.CHECKS", checks)
 
     return use
 
@@ -98,7 +98,7 @@ def test_an_older_node_that_is_switched_off_is_listed_and_the_other_checks_run(o
 )
 def test_a_development_build_checks_every_build_before_its_release(monkeypatch, only, version, errors, is_complete):
     only(breaks)
-    monkeypatch.setattr("installer.upgradecheck.report.VERSION", "7.0.0.dev0")
+    monkeypatch.setattr("steersman_installer.upgradecheck.report.VERSION", "7.0.0.dev0")
     cluster = old_cluster()
     cluster.member_version = version
     report = judge(cluster)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab import addresses
-from lab.topology import Topology
-from node.checks import system
+from steersman_lab import addresses
+from steersman_lab.topology import Topology
+from steersman_node.checks import system
 
 POOL = "172.29.0.200-172.29.0.210"
 

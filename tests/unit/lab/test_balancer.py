@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from lab import balancer
-from lab.balancer import ClientConnection
+from steersman_lab import balancer
+from steersman_lab.balancer import ClientConnection
 from tests.support.patience import PATIENCE_S
 
 Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]

@@ -2,7 +2,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import cgroups
+from steersman_lab import cgroups
 
 PARENTS = ("", "steersman", "steersman/lab", "steersman/lab/node-1")
 

@@ -12,11 +12,11 @@ from unittest.mock import AsyncMock
 import pytest
 from click.testing import CliRunner
 
-from lab import cluster, monitoring_setup, startup
-from lab.commands import lab
-from lab.topology import Topology
 from steersman_cli.framework import confirmation
 from steersman_cli.framework.session import Session
+from steersman_lab import cluster, monitoring_setup, startup
+from steersman_lab.commands import lab
+from steersman_lab.topology import Topology
 
 HOOK = "https://hooks.test/alerts"
 
@@ -146,10 +146,10 @@ def test_in_a_terminal_a_lab_that_was_not_named_is_deleted_only_after_a_yes(monk
 def test_starting_a_control_host_waits_for_the_api_if_it_can_answer(monkeypatch, host, running, waits):
     monkeypatch.setattr(cluster, "load_running", lambda name: Topology(name, control=3))
     monkeypatch.setattr(cluster, "start", lambda *_: None)
-    monkeypatch.setattr("lab.hosts.state", lambda _, other: "running" if other.name in running else "off")
-    monkeypatch.setattr("lab.hosts.listens", lambda *_: False)
-    monkeypatch.setattr("lab.network.cuts", lambda _: [])
-    monkeypatch.setattr("lab.readiness.connect", lambda _: nullcontext(), raising=False)
+    monkeypatch.setattr("steersman_lab.hosts.state", lambda _, other: "running" if other.name in running else "off")
+    monkeypatch.setattr("steersman_lab.hosts.listens", lambda *_: False)
+    monkeypatch.setattr("steersman_lab.network.cuts", lambda _: [])
+    monkeypatch.setattr("steersman_lab.readiness.connect", lambda _: nullcontext(), raising=False)
     result = CliRunner().invoke(lab, ["start", host, "--name", "lab", "--timeout", "0.01s"])
     assert ("started in lab" in result.output) != waits
     assert ("its API did not answer" in result.output) == waits
@@ -158,8 +158,8 @@ def test_starting_a_control_host_waits_for_the_api_if_it_can_answer(monkeypatch,
 def test_starting_the_only_control_host_of_a_cut_lab_names_the_cut(monkeypatch):
     monkeypatch.setattr(cluster, "load_running", lambda name: Topology(name, control=1))
     monkeypatch.setattr(cluster, "start", lambda *_: None)
-    monkeypatch.setattr("lab.hosts.state", lambda *_: "running")
-    monkeypatch.setattr("lab.network.cuts", lambda _: [("control-1", "node-1")])
+    monkeypatch.setattr("steersman_lab.hosts.state", lambda *_: "running")
+    monkeypatch.setattr("steersman_lab.network.cuts", lambda _: [("control-1", "node-1")])
     result = CliRunner().invoke(lab, ["start", "control-1", "--name", "lab"])
     assert "not waiting for the API, because the network is cut\n" in result.output
 

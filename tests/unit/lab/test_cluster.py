@@ -5,8 +5,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab import cluster
-from lab.topology import LabError
+from steersman_lab import cluster
+from steersman_lab.topology import LabError
 
 
 def test_who_asks_for_a_lab_that_is_not_up_hears_how_to_name_the_one_that_is(
@@ -21,16 +21,16 @@ def test_who_asks_for_a_lab_that_is_not_up_hears_how_to_name_the_one_that_is(
         cluster.load("lab")
 
 
-@pytest.mark.parametrize("interrupted", ["shutil.rmtree", "lab.contexts.remove"])
+@pytest.mark.parametrize("interrupted", ["shutil.rmtree", "steersman_lab.contexts.remove"])
 def test_a_half_deleted_lab_is_still_listed_but_cannot_be_resumed(
     tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch, interrupted: str
 ) -> None:
     """Without its name in the list, `lab down` would choose another lab, and `cluster delete` would find none."""
     monkeypatch.setattr(cluster, "STATE_ROOT", tmp_path)
-    monkeypatch.setattr("lab.topology.STATE_ROOT", tmp_path)
+    monkeypatch.setattr("steersman_lab.topology.STATE_ROOT", tmp_path)
     monkeypatch.setattr(cluster, "check_root", lambda: None)
     monkeypatch.setattr(cluster, "release", lambda _: None)
-    monkeypatch.setattr("lab.contexts.remove", lambda *_: None)
+    monkeypatch.setattr("steersman_lab.contexts.remove", lambda *_: None)
     directory = tmp_path / "half-deleted"
     (directory / "hosts").mkdir(parents=True)
     (directory / "lab.json").touch()

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from lab import contexts
-from lab.topology import Topology
 from steersman import config, kubeconfig
 from steersman.config import ClusterConfig, ConfigError
 from steersman_cli.machine.invoker import Invoker
+from steersman_lab import contexts
+from steersman_lab.topology import Topology
 
 
 @pytest.fixture

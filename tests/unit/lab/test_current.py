@@ -3,10 +3,10 @@
 import pytest
 from click.testing import CliRunner
 
-from lab import cluster
-from lab.commands import lab
 from steersman import config
 from steersman_cli.framework.session import Session
+from steersman_lab import cluster
+from steersman_lab.commands import lab
 
 
 @pytest.fixture

@@ -4,12 +4,12 @@ import re
 
 import pytest
 
-from installer import agent, member
-from installer.flags import Flags
-from installer.host import Layout
-from lab import hosts
-from lab.topology import Topology
-from lab.uplink import nodes
+from steersman_installer import agent, member
+from steersman_installer.flags import Flags
+from steersman_installer.host import Layout
+from steersman_lab import hosts
+from steersman_lab.topology import Topology
+from steersman_lab.uplink import nodes
 from tests.provisioning.bare_hosts import BareLab
 from tests.support.manual import ROOT
 

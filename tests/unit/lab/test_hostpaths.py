@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab import hostpaths, topology
-from lab.topology import LabError, Topology
 from steersman.errors import ApiError
+from steersman_lab import hostpaths, topology
+from steersman_lab.topology import LabError, Topology
 from tests.support.objects import pod
 
 

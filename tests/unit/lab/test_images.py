@@ -6,7 +6,7 @@ import io
 import json
 import tarfile
 
-from lab.images import File, build, index
+from steersman_lab.images import File, build, index
 
 
 def test_the_same_files_give_the_same_digest():

@@ -14,13 +14,13 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
-from lab import cluster
-from lab.lifecycle import clusters, vagrant
-from lab.lifecycle.vagrant import VagrantProvider
-from lab.topology import LabError, Topology
 from steersman import config
 from steersman.config import ClusterConfig
 from steersman_cli.main import steer
+from steersman_lab import cluster
+from steersman_lab.lifecycle import clusters, vagrant
+from steersman_lab.lifecycle.vagrant import VagrantProvider
+from steersman_lab.topology import LabError, Topology
 
 # Machines are files; `up` leaves what Ansible would, and fails as long as there is a file `broken`.
 VAGRANT = """#!{python} -IS

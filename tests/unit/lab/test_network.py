@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from lab import network
+from steersman_lab import network
 
 
 def test_a_command_that_an_interrupt_ended_before_it_began_is_run_again(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from lab import preflight
-from lab.preflight import missing_programs
-from lab.topology import Topology
 from steersman_cli.machine import packages
+from steersman_lab import preflight
+from steersman_lab.preflight import missing_programs
+from steersman_lab.topology import Topology
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab import patience
+from steersman_lab import patience
 
 
 @pytest.mark.parametrize(("gauge", "seconds"), [(0.1, 120), (0.5, 120), (1.7, 264), (6.0, 660)])

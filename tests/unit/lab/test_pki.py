@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab import etcd, monitoring, pki, topology
-from lab.topology import Topology
-from node.controlplane import credentials
+from steersman_lab import etcd, monitoring, pki, topology
+from steersman_lab.topology import Topology
+from steersman_node.controlplane import credentials
 
 
 def test_certificates_that_nothing_else_renews_are_renewed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

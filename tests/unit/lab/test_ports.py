@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from lab import ports
-from lab.topology import LabError, Topology
+from steersman_lab import ports
+from steersman_lab.topology import LabError, Topology
 
 
 @pytest.fixture(autouse=True)

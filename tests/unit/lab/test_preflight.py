@@ -2,10 +2,10 @@ from ipaddress import IPv4Network
 
 import pytest
 
-from lab import preflight
-from lab.topology import LabError, Topology
-from node.checks import addresses
 from steersman_common.checks.findings import error, ok, skipped, warning
+from steersman_lab import preflight
+from steersman_lab.topology import LabError, Topology
+from steersman_node.checks import addresses
 
 
 def test_warnings_are_progress_and_errors_stop_the_lab(monkeypatch):

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from lab.resizing import _last_log_line
+from steersman_lab.resizing import _last_log_line
 
 
 def test_the_last_log_line_is_quoted_if_there_is_one(tmp_path):

@@ -1,6 +1,6 @@
 """The verdict of the drill `restore-backup` can fail."""
 
-from lab.drill.restorebackup import judge
+from steersman_lab.drill.restorebackup import judge
 
 
 def test_lost_rows_and_errors_each_break_a_promise() -> None:

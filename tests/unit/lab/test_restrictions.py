@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from lab import installation, restrictions
-from lab.topology import LabError
+from steersman_lab import installation, restrictions
+from steersman_lab.topology import LabError
 
 DEFINITION = restrictions.DEFINITION.read_text()
 
@@ -34,5 +34,5 @@ def test_members_stay_root_only_for_paths_that_they_could_not_use(monkeypatch: p
 
 
 def test_all_of_a_members_own_packages_are_checked_for_private_files() -> None:
-    packages = {"control", "steersman", "steersman_common", "steersman_storage"}
+    packages = {"steersman_control", "steersman", "steersman_common", "steersman_storage"}
     assert packages <= {path.parent.name for path in installation._sources()}

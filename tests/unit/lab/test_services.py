@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from control.ingress import proxyservice
-from lab.services import Backends, Listener, listeners
-from lab.topology import Topology
 from steersman.types import EndpointSlice, Service
 from steersman.types.proxy import Port
+from steersman_control.ingress import proxyservice
+from steersman_lab.services import Backends, Listener, listeners
+from steersman_lab.topology import Topology
 
 LAB = Topology("lab")
 

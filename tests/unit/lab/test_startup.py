@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.startup import NEEDS_STANDARD_CLASS, create_standard_class, updated
-from lab.topology import LabError, Topology
+from steersman_lab.startup import NEEDS_STANDARD_CLASS, create_standard_class, updated
+from steersman_lab.topology import LabError, Topology
 from tests.support.clusters import new_cluster
 from tests.support.testclusters import named
 

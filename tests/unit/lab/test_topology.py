@@ -2,8 +2,8 @@ from pathlib import Path
 
 import pytest
 
-from lab import network
-from lab.topology import LabError, Topology
+from steersman_lab import network
+from steersman_lab.topology import LabError, Topology
 
 
 def test_every_host_has_its_own_name_address_and_namespace() -> None:

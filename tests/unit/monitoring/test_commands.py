@@ -5,10 +5,10 @@ import json
 import click
 import pytest
 
-from monitoring import commands, installation, state
-from monitoring.settings import Settings
-from monitoring.state import Part, Status
 from steersman.types.core import ContainerStatus
+from steersman_monitoring import commands, installation, state
+from steersman_monitoring.settings import Settings
+from steersman_monitoring.state import Part, Status
 
 REFUSED = Part("prometheus", ready=False, failed=True, alertmanager_crash="alertmanager keeps exiting: no such field")
 STARTING = Part("prometheus", ready=False, problem="it starts")

@@ -17,7 +17,7 @@ from grafana_foundation_sdk.cog import plugins
 from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from monitoring.grafana import dashboards
+from steersman_monitoring.grafana import dashboards
 
 GRAFANA = Path(dashboards.__file__).parent
 FILES = sorted((GRAFANA / "dashboards").iterdir())
@@ -68,7 +68,7 @@ def test_a_field_or_value_that_grafana_does_not_know_is_found() -> None:
 
 def test_the_files_are_what_the_code_says() -> None:
     written = {file.name: file.read_text() for file in FILES}
-    assert written == dashboards.files(), "run python monitoring/grafana/dashboards.py"
+    assert written == dashboards.files(), "run python monitoring/steersman_monitoring/grafana/dashboards.py"
 
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)

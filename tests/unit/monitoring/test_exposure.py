@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from monitoring.exposure import Exposure, ExposureError, Request, decide
+from steersman_monitoring.exposure import Exposure, ExposureError, Request, decide
 
 PUBLIC, PRIVATE = "203.0.113.10", "10.0.0.10"
 ON_A_LAN = Request(

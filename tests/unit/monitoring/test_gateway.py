@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from monitoring.gateway import USER, Gateway
+from steersman_monitoring.gateway import USER, Gateway
 
 PASSWORD = "right"
 

@@ -5,12 +5,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from monitoring import installation, state
-from monitoring.manifests import NAMESPACE, Settings, documents
-from monitoring.state import Part, Status
-from node.checks import system
 from steersman.testing import simulated_cluster
 from steersman.types import Deployment, Event, Node, Pod
+from steersman_monitoring import installation, state
+from steersman_monitoring.manifests import NAMESPACE, Settings, documents
+from steersman_monitoring.state import Part, Status
+from steersman_node.checks import system
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ import msgspec
 import pytest
 import yaml
 
-from control.registry import REGISTRY, STRICT
-from monitoring.manifests import CREDENTIALS, Settings, documents
-from monitoring.prometheus import configuration
+from steersman_control.registry import REGISTRY, STRICT
+from steersman_monitoring.manifests import CREDENTIALS, Settings, documents
+from steersman_monitoring.prometheus import configuration
 
 
 def by_name(settings: Settings) -> dict[str, Any]:

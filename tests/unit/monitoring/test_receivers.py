@@ -2,10 +2,10 @@
 
 import pytest
 
-from monitoring.alertmanager import configuration, receivers, secrecy, versions
-from monitoring.alertmanager.configuration import Notifications
-from monitoring.alertmanager.integration import NotificationError
-from monitoring.options import choose_notifications
+from steersman_monitoring.alertmanager import configuration, receivers, secrecy, versions
+from steersman_monitoring.alertmanager.configuration import Notifications
+from steersman_monitoring.alertmanager.integration import NotificationError
+from steersman_monitoring.options import choose_notifications
 
 INSTALLED = Notifications(("https://old.test/hook",), "https://beat.test/1")
 OWN = "{route: {receiver: a}, receivers: [{name: a, pagerduty_configs: [{routing_key: hunter2}]}]}"

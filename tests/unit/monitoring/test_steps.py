@@ -3,10 +3,10 @@
 import pytest
 import yaml
 
-from monitoring import host, installation, steps
-from monitoring.alertmanager.integration import NotificationError
-from monitoring.settings import NAMESPACE, Settings
 from steersman.testing import simulated_cluster
+from steersman_monitoring import host, installation, steps
+from steersman_monitoring.alertmanager.integration import NotificationError
+from steersman_monitoring.settings import NAMESPACE, Settings
 
 CONFIG = "# A comment\nscrape_configs: []\n"
 HOOK = "https://hooks.test/T0KEN-12345"

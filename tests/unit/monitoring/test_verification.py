@@ -10,11 +10,11 @@ from unittest.mock import AsyncMock
 import pytest
 from click.testing import CliRunner
 
-from lab import monitoring_setup
-from monitoring import commands, standby, steps, targets, verification
-from monitoring.autoscaler import Connection
-from monitoring.settings import INSTALLED_URL, Settings
-from monitoring.state import Part, Status
+from steersman_lab import monitoring_setup
+from steersman_monitoring import commands, standby, steps, targets, verification
+from steersman_monitoring.autoscaler import Connection
+from steersman_monitoring.settings import INSTALLED_URL, Settings
+from steersman_monitoring.state import Part, Status
 
 STARTED = Status((Part("prometheus", ready=True), Part("grafana", ready=True)), "", "secret")
 
@@ -99,7 +99,7 @@ WITH_STANDBY = replace(STARTED, parts=(*STARTED.parts, Part(standby.NAME, ready=
 def broken(answering, monkeypatch):
     """A client of a cluster in which every check fails."""
     monkeypatch.setattr(verification, "SCRAPE_TIMEOUT_S", -1)
-    monkeypatch.setattr("monitoring.autoscaler.probe", lambda _: (503, "connection refused"))
+    monkeypatch.setattr("steersman_monitoring.autoscaler.probe", lambda _: (503, "connection refused"))
     return answering()
 
 
@@ -129,22 +129,22 @@ async def test_an_installation_fails_if_the_autoscaler_cannot_read_it(broken):
 
 
 async def test_a_playbook_fails_if_the_standby_does_not_work(broken, monkeypatch):
-    monkeypatch.setattr("monitoring.installation.wait", AsyncMock(return_value=WITH_STANDBY))
+    monkeypatch.setattr("steersman_monitoring.installation.wait", AsyncMock(return_value=WITH_STANDBY))
     with pytest.raises(SystemExit, match="not ready"):
         await steps._verify(broken, None)
 
 
 async def test_a_lab_reports_a_standby_that_does_not_work(broken, monkeypatch):
-    monkeypatch.setattr("monitoring.installation.wait", AsyncMock(return_value=WITH_STANDBY))
-    monkeypatch.setattr("lab.cluster.access", lambda _: None)
+    monkeypatch.setattr("steersman_monitoring.installation.wait", AsyncMock(return_value=WITH_STANDBY))
+    monkeypatch.setattr("steersman_lab.cluster.access", lambda _: None)
     status = await monitoring_setup._verified(broken, None, 1, print)
     assert "does not list its targets" in status.problems()[0]
 
 
 def test_the_command_fails_if_prometheus_does_not_scrape(broken, monkeypatch):
-    monkeypatch.setattr("monitoring.installation.installed_settings", AsyncMock(return_value={}))
-    monkeypatch.setattr("monitoring.installation.install", AsyncMock(return_value=[]))
-    monkeypatch.setattr("monitoring.installation.wait", AsyncMock(return_value=STARTED))
+    monkeypatch.setattr("steersman_monitoring.installation.installed_settings", AsyncMock(return_value={}))
+    monkeypatch.setattr("steersman_monitoring.installation.install", AsyncMock(return_value=[]))
+    monkeypatch.setattr("steersman_monitoring.installation.wait", AsyncMock(return_value=STARTED))
     monkeypatch.setattr(commands, "_say_what_is_kept", AsyncMock())
     session = SimpleNamespace(run=lambda work: asyncio.run(work(broken)), registry_config=lambda: None)
     result = CliRunner().invoke(commands.install, obj=session, catch_exceptions=False)

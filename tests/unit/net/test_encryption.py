@@ -9,11 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from net.encryption import keeper, keys, rotation
-from net.encryption.keeper import Encryption
-from net.kernel import wireguard
-from net.plan import TUNNEL, WIREGUARD_LINKS, Link, Peer, Route, Underlay, desired
-from net.view import HostNetwork, Protection
 from steersman.clock import ManualClock
 from steersman.types import Node
 from steersman_common.checks.findings import Status
@@ -21,6 +16,11 @@ from steersman_common.checks.health import judge_encryption
 from steersman_common.network import podencryption
 from steersman_common.network.nat import Addresses
 from steersman_common.network.podencryption import PublicKeys, published_keys
+from steersman_net.encryption import keeper, keys, rotation
+from steersman_net.encryption.keeper import Encryption
+from steersman_net.kernel import wireguard
+from steersman_net.plan import TUNNEL, WIREGUARD_LINKS, Link, Peer, Route, Underlay, desired
+from steersman_net.view import HostNetwork, Protection
 from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S, wait_until
 

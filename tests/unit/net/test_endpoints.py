@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from net.encryption.endpoints import SESSION_S, Endpoints
-from net.kernel.wireguard import Contact
+from steersman_net.encryption.endpoints import SESSION_S, Endpoints
+from steersman_net.kernel.wireguard import Contact
 
 INTERNAL, EXTERNAL, OBSERVED, ROAMED = "10.0.0.1", "203.0.113.1", "198.51.100.1", "198.51.100.200"
 STEP_S = 5

@@ -6,11 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from net.firewall import firewalld, iptables, nftables
-from net.firewall.marks import Openings
-from net.firewall.ruleset import default_denials, misplaced
-from net.view import HostNetwork, OpenPort
 from steersman_common.network.ipfamilies import IPV4, IPV6
+from steersman_net.firewall import firewalld, iptables, nftables
+from steersman_net.firewall.marks import Openings
+from steersman_net.firewall.ruleset import default_denials, misplaced
+from steersman_net.view import HostNetwork, OpenPort
 
 OURS = f"-A INPUT {iptables.ACCEPT_RULE}"
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net.ipam import Ipam, gateway
+from steersman_net.ipam import Ipam, gateway
 
 prefixes = st.integers(22, 29)
 uids = st.lists(st.text("abcdef0123456789-", min_size=1, max_size=36), unique=True, max_size=40)

@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net.kernel import conntrack, nft, tables, watch
-from net.kernel.fixedrules import family_table
-from net.kernel.ruleset import RuleTable
-from net.view import HostNetwork
 from steersman_common.network.ipfamilies import IPV4
+from steersman_net.kernel import conntrack, nft, tables, watch
+from steersman_net.kernel.fixedrules import family_table
+from steersman_net.kernel.ruleset import RuleTable
+from steersman_net.view import HostNetwork
 
 
 def message(kind, body=b""):

@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from net.kernel.links import HostLinks, NetworkError
-from net.kernel.netns import NamespaceThread
+from steersman_net.kernel.links import HostLinks, NetworkError
+from steersman_net.kernel.netns import NamespaceThread
 
 
 def test_detach_ignores_a_missing_link_but_reports_a_failed_lookup():

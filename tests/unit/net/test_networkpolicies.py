@@ -5,14 +5,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from net.kernel.conntrack import TCP, Entry
-from net.kernel.mesh import INBOUND
-from net.kernel.ruleset import NO_RULES, RuleTable
-from net.networkpolicies import NetworkPolicies, PolicySnapshot, policy_rules
-from net.view import PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman_common.network.networkpolicies import Party, read
+from steersman_net.kernel.conntrack import TCP, Entry
+from steersman_net.kernel.mesh import INBOUND
+from steersman_net.kernel.ruleset import NO_RULES, RuleTable
+from steersman_net.networkpolicies import NetworkPolicies, PolicySnapshot, policy_rules
+from steersman_net.view import PolicyView
 from tests.support.objects import stored_pod
 
 

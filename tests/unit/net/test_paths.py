@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 import pytest
 
-from net.paths import MAX_FAILING, SIZES_PER_STEP, WINDOW, Loss, Paths, Round, SizeSearch
-from node.network.networkhealth import PERIOD_S, RETEST_S
+from steersman_net.paths import MAX_FAILING, SIZES_PER_STEP, WINDOW, Loss, Paths, Round, SizeSearch
+from steersman_node.network.networkhealth import PERIOD_S, RETEST_S
 
 SILENT, SMALL = Loss(), Loss(1250)
 LEASE_S = 8.0

@@ -5,10 +5,22 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net import plan
-from net.plan import BRIDGE, TUNNEL, Address, Link, Neighbour, Peer, Port, Route, Underlay, desired, difference
-from net.view import HostNetwork
 from steersman.types import Node
+from steersman_net import plan
+from steersman_net.plan import (
+    BRIDGE,
+    TUNNEL,
+    Address,
+    Link,
+    Neighbour,
+    Peer,
+    Port,
+    Route,
+    Underlay,
+    desired,
+    difference,
+)
+from steersman_net.view import HostNetwork
 
 HOST = HostNetwork("node-1", "172.29.0.101")
 UNDERLAY = Underlay("eth0", 1500)

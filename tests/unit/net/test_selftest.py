@@ -1,11 +1,11 @@
 from __future__ import annotations
 
-from net.diagnosis import Site, diagnose
-from net.firewall.keeper import Suspect
-from net.ipam import Ipam
-from net.plan import Underlay
-from net.selftest import Check, Failure, probe_addresses
-from net.view import HostNetwork
+from steersman_net.diagnosis import Site, diagnose
+from steersman_net.firewall.keeper import Suspect
+from steersman_net.ipam import Ipam
+from steersman_net.plan import Underlay
+from steersman_net.selftest import Check, Failure, probe_addresses
+from steersman_net.view import HostNetwork
 
 
 def test_no_pod_gets_the_address_of_a_probe():

@@ -13,24 +13,24 @@ from typing import Any
 import msgspec
 import pytest
 
-from node.host import mounts
-from node.host.stalls import Stalls
-from node.keptlogs.store import KeptLogs
-from node.metrics import NodeMetrics
-from node.network.addresses import AddressBook
-from node.pods.checkpoint import Checkpoint
-from node.pods.exits import ExitWatch
-from node.pods.host import ClusterFacts, NodeFacts, PodHost
-from node.pods.worker import PodWorker
-from node.runtime.interface import Container
-from node.settings.agent import KEPT_LOGS_BYTES
-from node.state.assignments import Assignments
-from node.volumes.copying.pauses import Pauses
-from node.volumes.pods.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Pod, Secret
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.state import PodLocal
+from steersman_node.host import mounts
+from steersman_node.host.stalls import Stalls
+from steersman_node.keptlogs.store import KeptLogs
+from steersman_node.metrics import NodeMetrics
+from steersman_node.network.addresses import AddressBook
+from steersman_node.pods.checkpoint import Checkpoint
+from steersman_node.pods.exits import ExitWatch
+from steersman_node.pods.host import ClusterFacts, NodeFacts, PodHost
+from steersman_node.pods.worker import PodWorker
+from steersman_node.runtime.interface import Container
+from steersman_node.settings.agent import KEPT_LOGS_BYTES
+from steersman_node.state.assignments import Assignments
+from steersman_node.volumes.copying.pauses import Pauses
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.support.fake_runtime import FakeRuntime
 from tests.support.objects import stored_pod
 from tests.support.patience import PATIENCE_S
@@ -214,7 +214,7 @@ class Node:
         return self.workers
 
     async def kill(self) -> None:
-        from node.pods import worker as module
+        from steersman_node.pods import worker as module
 
         for task in [*self.tasks, *list(module._tasks)]:
             task.cancel()

@@ -15,14 +15,14 @@ from typing import Any
 import grpc
 import msgspec
 
-from net.view import NetworkView, PolicyView
-from node.agent.agent import Agent
-from node.podspec.surroundings import Surroundings
-from node.runtime.interface import RuntimeFailure
-from node.settings.agent import AgentConfig
 from steersman.clock import SeededEntropy, SystemClock
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_net.view import NetworkView, PolicyView
+from steersman_node.agent.agent import Agent
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.runtime.interface import RuntimeFailure
+from steersman_node.settings.agent import AgentConfig
 from tests.support.fake_runtime import FakeRuntime
 from tests.support.patience import PATIENCE_S
 

@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 from google.protobuf.any_pb2 import Any
 
-from node.controlplane.credentials import IdentityFile
-from node.host import mounts
-from node.pods.checkpoint import Checkpoint
-from node.runtime.containerd import containers_pb2
-from node.runtime.containers import records
-from node.runtime.interface import Container
-from node.state.assignments import Assignments
-from node.state.objectfiles import ObjectFiles
-from node.volumes.csi.records import Records
 from steersman.clock import ManualClock
 from steersman.document import Document
+from steersman_node.controlplane.credentials import IdentityFile
+from steersman_node.host import mounts
+from steersman_node.pods.checkpoint import Checkpoint
+from steersman_node.runtime.containerd import containers_pb2
+from steersman_node.runtime.containers import records
+from steersman_node.runtime.interface import Container
+from steersman_node.state.assignments import Assignments
+from steersman_node.state.objectfiles import ObjectFiles
+from steersman_node.volumes.csi.records import Records
 from tests.compatibility.released_data import VOLUMES_SINCE, Facts, unpack
 from tests.support.releases import RELEASES, releases_since
 from tests.unit.node.conftest import Node

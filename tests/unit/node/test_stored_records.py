@@ -7,13 +7,13 @@ import shutil
 
 import pytest
 
-from node.controlplane.credentials import IdentityFile
-from node.host import mounts
-from node.runtime.containerd import containers_pb2
-from node.runtime.containers import records
-from node.runtime.interface import Container, ContainerKey
 from steersman.clock import ManualClock
 from steersman_common.kubelet.state import Running
+from steersman_node.controlplane.credentials import IdentityFile
+from steersman_node.host import mounts
+from steersman_node.runtime.containerd import containers_pb2
+from steersman_node.runtime.containers import records
+from steersman_node.runtime.interface import Container, ContainerKey
 from tests.compatibility.stored_data import FORMATS, unpack
 
 

@@ -11,12 +11,12 @@ PACKAGES = (
     "common/steersman_common",
     "sdk/steersman",
     "storage/steersman_storage",
-    "control",
-    "installer",
-    "lab",
-    "monitoring",
-    "net",
-    "node",
+    "control/steersman_control",
+    "installer/steersman_installer",
+    "lab/steersman_lab",
+    "monitoring/steersman_monitoring",
+    "net/steersman_net",
+    "node/steersman_node",
 )
 
 

@@ -12,12 +12,10 @@ from tests.unit.source.modules import ROOT
 @pytest.mark.parametrize(
     ("source", "module"),
     [
-        ('await features.load("control.insight.why")', "control.insight.why"),
+        ('await features.load("steersman_control.insight.why")', "steersman_control.insight.why"),
         ('import_module(f"steersman_cli.commands.{name}")', "steersman_cli.commands"),
-        ('steersman_servers.command("simulation")', "control.simulation.process"),
-        ('[sys.executable, require_servers(), "test-cluster"]', "control.testcluster.process"),
-        ('require_servers("steer migrate").ingress_differences', "control.ingress.differences"),
-        ('entry_points(group="steersman.doctor")', "lab.doctor"),
+        ('module_command("steersman_control.simulation.process")', "steersman_control.simulation.process"),
+        ('entry_points(group="steersman.doctor")', "steersman_lab.doctor"),
     ],
 )
 def test_a_string_counts_as_an_import(source: str, module: str) -> None:
@@ -28,7 +26,9 @@ def test_the_name_of_a_logger_is_no_import() -> None:
     assert not list(named_modules('log = logging.getLogger("control.api")'))
 
 
-@pytest.mark.parametrize(("directory", "package"), [("control", "control"), ("node", "node"), ("cli", "steersman_cli")])
+@pytest.mark.parametrize(
+    ("directory", "package"), [("control", "steersman_control"), ("node", "steersman_node"), ("cli", "steersman_cli")]
+)
 def test_the_architecture_page_has_the_layers_of_the_contract(directory: str, package: str) -> None:
     contracts = read_configuration(str(ROOT / ".importlinter"))["contracts_options"]
     (layers,) = (contract["layers"] for contract in contracts if contract.get("containers") == [package])

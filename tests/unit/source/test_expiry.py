@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from installer.upgradecheck import downgrade, table
 from steersman_common.cluster import versions
+from steersman_installer.upgradecheck import downgrade, table
 from tests.check.parts import source_files
 from tests.support.releases import RELEASES, ROOT
 

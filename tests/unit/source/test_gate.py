@@ -1,4 +1,4 @@
-"""Only the gate's modules can destroy a user's data. An import contract protects `node.volumes.records.deletion` too."""
+"""Only the gate's modules can destroy a user's data. An import contract protects the module `deletion` too."""
 
 import ast
 import re
@@ -7,21 +7,21 @@ import pytest
 
 from tests.unit.source.modules import modules
 
-DATA_CODE = re.compile(r"node\.volumes\.|steersman_storage\.(backup|volumes)\.|steersman_cli\.migration\.")
+DATA_CODE = re.compile(r"steersman_node\.volumes\.|steersman_storage\.(backup|volumes)\.|steersman_cli\.migration\.")
 DESTRUCTIVE = re.compile(r"rm|-delete|forget|prune|wipefs|blkdiscard|mkfs\..*|rmtree")
 
 # The modules that ask the gate before they act.
-GATED = {"node.volumes.trash.erasure", "steersman_storage.backup.pruning.erasure"}
+GATED = {"steersman_node.volumes.trash.erasure", "steersman_storage.backup.pruning.erasure"}
 # The other modules that may use such a call, and what they use it on.
 NOT_ON_USER_DATA = {
-    "node.volumes.records.deletion": "what `erasure` and `staging` give it",
-    "node.volumes.pods.atomicwriter": "the files of a ConfigMap or Secret",
-    "node.volumes.diskimages.btrfs": "a new, temporary image",
-    "node.volumes.copying.filecopy": "an unfinished temporary copy",
-    "node.volumes.layouts.ext4": "a new, temporary image",
-    "node.volumes.transfer.inodestore": "its own store, inside a temporary copy",
-    "node.volumes.transfer.volumecopy": "its own probe for reflinks",
-    "node.volumes.pods.volumes": "the emptyDir volumes of a deleted pod",
+    "steersman_node.volumes.records.deletion": "what `erasure` and `staging` give it",
+    "steersman_node.volumes.pods.atomicwriter": "the files of a ConfigMap or Secret",
+    "steersman_node.volumes.diskimages.btrfs": "a new, temporary image",
+    "steersman_node.volumes.copying.filecopy": "an unfinished temporary copy",
+    "steersman_node.volumes.layouts.ext4": "a new, temporary image",
+    "steersman_node.volumes.transfer.inodestore": "its own store, inside a temporary copy",
+    "steersman_node.volumes.transfer.volumecopy": "its own probe for reflinks",
+    "steersman_node.volumes.pods.volumes": "the emptyDir volumes of a deleted pod",
     "steersman_storage.backup.leaderjobs": "its own temporary directory",
 }
 

@@ -22,16 +22,16 @@ OWN_INPUT = tuple(
 OWN_INPUT += ("steersman_common.text.jsonpath",)  # a member passes it at most 1,024 characters
 # For each pattern that is a variable, an expression for its possible values.
 TABLES = {
-    ("control.cel.formats", "pattern"): "compiled_by(__file__)",
-    ("control.registry.custom.formats", "pattern"): "compiled_by(__file__)",
+    ("steersman_control.cel.formats", "pattern"): "compiled_by(__file__)",
+    ("steersman_control.registry.custom.formats", "pattern"): "compiled_by(__file__)",
     ("steersman_cli.compose.loading.project", "valid"): "[RESTART_POLICY, RESTART_CONDITION]",
-    ("control.ingress.nginx.paths", "f'(?<={pattern})'"): "[]",  # compiled, but never matched
+    ("steersman_control.ingress.nginx.paths", "f'(?<={pattern})'"): "[]",  # compiled, but never matched
     (
-        "control.insight.why.observe.objects.configuration",
+        "steersman_control.insight.why.observe.objects.configuration",
         "trap.symptom",
     ): "[trap.symptom for trap in valuetraps.TRAPS.values()]",
-    ("control.insight.why.clues.mentions", "phrases"): "[*GOVERNING, *EXPECTED]",
-    ("control.insight.why.clues.mentions", "pattern"): "GOVERNING.values()",
+    ("steersman_control.insight.why.clues.mentions", "phrases"): "[*GOVERNING, *EXPECTED]",
+    ("steersman_control.insight.why.clues.mentions", "pattern"): "GOVERNING.values()",
     ("steersman_cli.commands.admin.backup", "CLAIM_NAME if of_claim else DNS_LABEL"): "[CLAIM_NAME, DNS_LABEL]",
     ("steersman_common.backups.job", "form"): "SFTP_FORMS",
     ("steersman_common.foreign", "row.pattern"): "[row.pattern for rows in table.KEYS.values() for row in rows]",

@@ -8,13 +8,18 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.member import joining
-from control.store import encryption
-from installer import hostfacts
 from steersman_common import strictpath
+from steersman_control.member import joining
+from steersman_control.store import encryption
+from steersman_installer import hostfacts
 from tests.unit.source.modules import modules
 
-KEEP_DATA = ("node.volumes.", "control.ca.", "control.member.", "control.store.")
+KEEP_DATA = (
+    "steersman_node.volumes.",
+    "steersman_control.ca.",
+    "steersman_control.member.",
+    "steersman_control.store.",
+)
 
 
 def test_no_module_that_keeps_data_uses_path_exists():

@@ -10,10 +10,10 @@ from tests.unit.source.modules import modules
 
 # These take their values from the administrator's own flags and hosts, or write help texts and records.
 EXEMPT = (
-    "installer",
-    "lab",
-    "monitoring",
-    "node.checks",
+    "steersman_installer",
+    "steersman_lab",
+    "steersman_monitoring",
+    "steersman_node.checks",
     "steersman_cli.commands.objects.label",
     "steersman_cli.commands.access.certificates",
 )

@@ -4,13 +4,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.transport.duplex import refusal
-from node.pods.podlogs import log_attempt
 from steersman import ApiError, AsyncClient
 from steersman.types import Pod
 from steersman.v1.streams_pb2 import LogsResponse
 from steersman_common.kubelet.state import ContainerLocal, Waiting
 from steersman_common.kubelet.streams import RefusedError
+from steersman_control.transport.duplex import refusal
+from steersman_node.pods.podlogs import log_attempt
 
 
 def agent_error(reason, *, without):

@@ -11,12 +11,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import grpc
 import pytest
 
-from control.ca import files
 from steersman import config, kubeconfig
 from steersman.clock import ManualClock, SystemClock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2
+from steersman_control.ca import files
 from tests.support.patience import PATIENCE_S
 from tests.support.relay import relay
 

@@ -7,11 +7,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.simulation.loop import SimulatedLoop
 from steersman._reconciliation.intents import Result
 from steersman._reconciliation.runtime import Runtime
 from steersman._wallclock import CHECK_S, Alarm
 from steersman.clock import ManualClock
+from steersman_control.simulation.loop import SimulatedLoop
 from tests.support.hostclock import HostClock
 
 

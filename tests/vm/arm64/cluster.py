@@ -12,8 +12,8 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from lab import network
-from lab.topology import FIRST_CONTROL, SEGMENT, Host
+from steersman_lab import network
+from steersman_lab.topology import FIRST_CONTROL, SEGMENT, Host
 from tests.provisioning.bare_hosts import BareLab
 from tests.provisioning.plays import Site
 from tests.vm.arm64 import disk

@@ -15,8 +15,8 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from installer import packing
-from installer.packing import Platform, Release
+from steersman_installer import packing
+from steersman_installer.packing import Platform, Release
 from tests.vm import mirror
 from tests.vm.cache import cached, run
 from tests.vm.guest import PYTHON_VERSIONS

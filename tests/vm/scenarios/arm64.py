@@ -17,13 +17,13 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from installer.packing import Release
-from lab import images, registry_images
-from lab.balancer import enter_network
-from lab.images import File
-from lab.topology import Host
 from steersman.version import VERSION
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_installer.packing import Release
+from steersman_lab import images, registry_images
+from steersman_lab.balancer import enter_network
+from steersman_lab.images import File
+from steersman_lab.topology import Host
 from tests.check.needs import ARM64_PACKAGES
 from tests.provisioning.plays import RELEASE, build_release
 from tests.provisioning.upgrades import ARCHIVE, released

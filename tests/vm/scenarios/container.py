@@ -6,7 +6,7 @@ import json
 import shlex
 from pathlib import Path
 
-from lab.drill.applications import BUSYBOX
+from steersman_lab.drill.applications import BUSYBOX
 from tests.vm import mirror, reference
 from tests.vm.cache import ROOT, cached, run
 from tests.vm.guest import CLONE, Guest, wait_for

@@ -13,7 +13,7 @@ from tests.vm.guest import ADDRESS, Guest
 
 # The installer's slowest step, which it then finds done.
 COPY_RELEASE = """
-.venv/bin/python -Ic 'import steersman_servers; from installer import host, release; release.install_running(host.Host())'
+.venv/bin/python -Ic 'from steersman_installer import host, release; release.install_running(host.Host())'
 """
 MACHINE = replace(reference.MACHINE, prepare=reference.PREPARE + COPY_RELEASE)
 SPARE_MAC = "52:54:00:00:00:02"

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from installer import packing
+from steersman_installer import packing
 from tests.support.manual import runbook
 from tests.vm import postgres
 from tests.vm.cache import ROOT
@@ -43,7 +43,7 @@ systemctl enable nftables
 """,
     prepare="""
 as_user python3 -m venv ../venv; as_user ../venv/bin/pip install --quiet --no-compile .
-../venv/bin/python -Ic 'import steersman_servers; from installer import host, release
+../venv/bin/python -Ic 'from steersman_installer import host, release
 release.install_running(host.Host())'
 """,
 )

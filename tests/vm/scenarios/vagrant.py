@@ -31,7 +31,7 @@ PODS_CGROUP = "/sys/fs/cgroup/steersman.slice/steersman-pods.service"
 CLOCK_ERROR_S = 3.0
 SUSPENDED_S = 30.0
 PUSH_IMAGES = f"""
-from lab import images, registry_images
+from steersman_lab import images, registry_images
 for repository, tag, image in registry_images.catalogue():
     images.push(image, "http://{REGISTRY}", repository, tag)
 """

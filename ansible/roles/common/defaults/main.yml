@@ -6,7 +6,7 @@ common_packages: >-
 
 common_clock_limit_s: 60 # how far a host's clock may be from this machine's
 
-# Set these to replace the installer's defaults, which are in installer/hostfacts.py and installer/system.py.
+# Set these to replace the installer's defaults, which are in installer/steersman_installer/hostfacts.py and installer/steersman_installer/system.py.
 common_kernel_min: null # such as "5.10"
 common_disk_min_mib: null
 common_modules: null # a list of kernel modules

@@ -27,8 +27,9 @@
   ansible.builtin.command:
     argv:
       - "{{ steersman_tools }}/python"
-      - -c
-      - import steersman_servers; steersman_servers.pack_release()
+      - -P
+      - -m
+      - steersman_installer.packing
       - "{{ steersman_release }}"
       - --convert
       - --python={{ common_python[6:] }}

@@ -19,7 +19,7 @@
 
 - name: Run the installer's checks on the host
   ansible.builtin.raw: >-
-    /usr/bin/python3 -I -S -c {{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/hostfacts.py') | quote }}
+    /usr/bin/python3 -I -S -c {{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/steersman_installer/hostfacts.py') | quote }}
     {{ required | to_json | quote }}
   vars:
     required:
@@ -72,7 +72,7 @@
 
 - name: Check that the cluster's ranges would not cut a new host off
   ansible.builtin.raw: >-
-    /usr/bin/python3 -I -S -c {{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/overlaps.py') | quote }}
+    /usr/bin/python3 -I -S -c {{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/steersman_installer/overlaps.py') | quote }}
     {{ plan | to_json | quote }}
   vars:
     plan:

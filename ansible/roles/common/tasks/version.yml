@@ -17,7 +17,7 @@
     - name: Examine the host
       ansible.builtin.command:
         cmd: sh
-        stdin: "{{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/files/upgrade-facts.sh') }}"
+        stdin: "{{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/steersman_installer/files/upgrade-facts.sh') }}"
       register: common_examined
       changed_when: false
       check_mode: false

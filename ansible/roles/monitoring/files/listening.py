@@ -1,4 +1,4 @@
-"""Prints the facts of a host that `monitoring/exposure.py` needs, as JSON. It runs before any package is installed."""
+"""Prints the facts of a host that `steersman_monitoring.exposure` needs, as JSON, before any package is installed."""
 
 from __future__ import annotations
 

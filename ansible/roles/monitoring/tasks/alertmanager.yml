@@ -43,7 +43,7 @@
         content: "{{ lookup('ansible.builtin.template', 'service.j2') }}"
   vars:
     unit_description: Steersman's Alertmanager
-    # monitoring/alertmanager/configuration.py says why it restarts with Prometheus, and without its notification log.
+    # monitoring/steersman_monitoring/alertmanager/configuration.py says why it restarts with Prometheus, and without its notification log.
     unit_part_of: prometheus.service
     unit_preparation: /bin/rm -f %S/%N/nflog
     unit_command: >-

@@ -1,4 +1,4 @@
-# monitoring/steps.py decides, with the code of `steer monitoring install`. Its request and its answer contain credentials.
+# monitoring/steersman_monitoring/steps.py decides, with the code of `steer monitoring install`. Its request and its answer contain credentials.
 # The role applies it last, so that the cluster gets only settings that the host has accepted.
 - name: "{{ 'Connect the autoscaler, and store the receivers' if monitoring_applies else 'Read the receivers' }}"
   ansible.builtin.command:

@@ -1,4 +1,4 @@
-# Changes nothing. monitoring/exposure.py decides who can reach this host's servers, or refuses.
+# Changes nothing. monitoring/steersman_monitoring/exposure.py decides who can reach this host's servers, or refuses.
 - name: Read the host's addresses and Grafana's, and try systemd's address filter
   ansible.builtin.command:
     cmd: /usr/bin/python3 -I -

@@ -56,8 +56,8 @@
     directory_mode: "0750"
   vars: # The build generates the dashboards, so a checkout lacks them if the tools were installed elsewhere.
     in_checkout: "{{ steersman_monitoring }}/grafana/{{ item.from }}"
-    find_home: "{{ steersman_tools | quote }}/python -P -c 'import steersman_servers; print(steersman_servers.HOME)'"
-    installed: "{{ lookup('ansible.builtin.pipe', find_home) }}/monitoring/grafana/{{ item.from }}"
+    find_home: "{{ steersman_tools | quote }}/python -P -c 'import steersman_monitoring; print(*steersman_monitoring.__path__)'"
+    installed: "{{ lookup('ansible.builtin.pipe', find_home) }}/grafana/{{ item.from }}"
   loop:
     - { from: dashboards, to: /etc/grafana/dashboards/steersman }
     - { from: provisioning, to: /etc/grafana/provisioning }

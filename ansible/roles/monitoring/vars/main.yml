@@ -11,5 +11,5 @@ monitoring_grafana_url: "{{ monitoring_exposure.grafana_url or 'http://127.0.0.1
 monitoring_grafana_tunnel: >-
   ssh -N -L 3000:{{ monitoring_exposure.grafana_local_url | urlsplit('netloc') }}
   {{ ansible_user ~ '@' if ansible_user is defined else '' }}{{ ansible_host | default(inventory_hostname) }}
-monitoring_step: "{{ steersman_tools | quote }}/python -P -c 'from steersman_servers import monitoring_step; monitoring_step()'"
+monitoring_step: "{{ steersman_tools | quote }}/python -P -m steersman_monitoring.steps"
 monitoring_plan: "{{ monitoring_installed.stdout | from_json }}"

@@ -13,7 +13,7 @@ steersman_identity: >-
   {{ steersman_cluster }}
   {{ ((lookup('ansible.builtin.file', steersman_ca) | regex_search('(?<=^Cluster identity: )[0-9a-f]+'))
   or (lookup('ansible.builtin.file', steersman_ca) | hash('sha256'))[:12]) if steersman_ca is file else '(new)' }}
-steersman_monitoring: "{{ playbook_dir }}/../monitoring" # the configuration files for Prometheus and Grafana
+steersman_monitoring: "{{ playbook_dir }}/../monitoring/steersman_monitoring" # the configuration files for Prometheus and Grafana
 steersman_tools: "{{ playbook_dir }}/../.venv/bin"
 steersman_steer: "{{ steersman_tools | quote }}/steer --config {{ steersman_secrets | quote }}/config.yaml"
 

@@ -1,4 +1,4 @@
-"""Decides whether the members encrypt pod traffic, as `installer/encryption.py` does for `steer cluster init`.
+"""Decides whether the members encrypt pod traffic, as `steersman_installer.encryption` does for `steer cluster init`.
 
 The playbook decides this itself, because it may install an older release. Ansible's Python cannot import Steersman.
 """

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import shlex
 from collections import Counter
+from importlib import import_module
 from pathlib import Path
 from typing import Final
 
@@ -201,7 +202,8 @@ async def _plan(client: AsyncClient, source: Source, options: Options, progress:
 
 def _check_ingresses(plan: Plan) -> None:
     try:
-        network.check_ingresses(plan, require_servers("steer ingress check").ingress_differences)
+        require_servers("steer ingress check")
+        network.check_ingresses(plan, import_module("steersman_control.ingress.differences"))
     except click.ClickException as error:
         plan.note(Level.WARNING, "all Ingresses", f"were not fully checked: {error.message}")
 

@@ -12,6 +12,7 @@ from typing import Final
 
 import click
 
+from steersman._children import module_command
 from steersman._files import write_atomically
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_cli.framework.servers import require_servers
@@ -24,7 +25,7 @@ OVERRIDING_VARIABLES: Final = ("TEST_ASSET_ETCD", "TEST_ASSET_KUBE_APISERVER", "
 
 # envtest runs --help to look for flags, so that must not cost a start of Python. It also discards a program's output.
 SERVER: Final = """
-if [ ! -x {python} ] || [ ! -f {entry} ]; then
+if [ ! -x {python} ] || [ ! -f {writer} ]; then
     message='steer envtest: Steersman was moved or removed. Run this again: eval "$(steer envtest)"'
     echo "$message" >&2
     {{ echo "$message" >>/dev/tty || echo "$message" >>/proc/$PPID/fd/2; }} 2>/dev/null
@@ -35,7 +36,7 @@ case $1 in
 --version) echo {version}; exit ;;
 esac
 unset PYTHONDONTWRITEBYTECODE PYTHONASYNCIODEBUG PYTHONDEVMODE PYTHONTRACEMALLOC PYTHONWARNINGS
-exec {python} {entry} {program} $PPID "$@"
+exec {command} $PPID "$@"
 """
 # The first real kubectl on the PATH, which may also hold scripts like this one. Without one, steer under that name.
 KUBECTL: Final = """
@@ -73,7 +74,8 @@ def envtest(session: Session, /, directory: Path | None) -> None:
         raise click.UsageError("envtest uses no cluster: remove --kubeconfig, --context, --cluster and --namespace")
     if os.name == "nt":
         raise click.ClickException("the API server cannot run on Windows: use WSL 2")
-    scripts = _scripts(require_servers("steer envtest").__file__)
+    require_servers("steer envtest")
+    scripts = _scripts()
     directory = (directory or _default_directory()).absolute()
     try:
         if foreign := [name for name in scripts if _is_foreign(directory / name)]:
@@ -96,15 +98,15 @@ def envtest(session: Session, /, directory: Path | None) -> None:
             click.echo(f"unset {name}")
 
 
-def _scripts(entry: str) -> dict[str, str]:
+def _scripts() -> dict[str, str]:
     python = shlex.quote(sys.executable)
     scripts = {"kubectl": HEADER + KUBECTL.format(python=python)}
-    for name, program, version in (
-        ("etcd", "envtest-etcd", f"Steersman {VERSION}"),
-        ("kube-apiserver", "envtest-apiserver", f"Kubernetes {KUBERNETES_VERSION}"),
+    for name, module, version in (
+        ("etcd", "steersman_control.envtest.etcd", f"Steersman {VERSION}"),
+        ("kube-apiserver", "steersman_control.envtest.apiserver", f"Kubernetes {KUBERNETES_VERSION}"),
     ):
-        fields = {"name": name, "program": program, "version": version}
-        scripts[name] = HEADER + SERVER.format(python=python, entry=shlex.quote(entry), **fields)
+        fields = {"name": name, "command": shlex.join(module_command(module)), "version": version}
+        scripts[name] = HEADER + SERVER.format(python=python, writer=shlex.quote(__file__), **fields)
     return scripts
 
 

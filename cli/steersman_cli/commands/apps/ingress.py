@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
@@ -71,7 +72,8 @@ def check(session: Session, files: tuple[str, ...], recursive: bool, nginx_confi
       steer --kubeconfig old.yaml ingress check
       steer ingress check -f - -o json
     """
-    rules = require_servers("steer ingress check").ingress_differences
+    require_servers("steer ingress check")
+    rules = import_module("steersman_control.ingress.differences")
     if files:
         manifests = read_manifests(files, recursive=recursive)
     else:

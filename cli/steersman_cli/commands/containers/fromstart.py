@@ -1,6 +1,6 @@
 """Relays all input and output of a new pod's container, for `run` and `compose run`.
 
-The pod asks its node not to start the container until a client is attached (`node.pods.firstclient`). The output then
+The pod asks its node not to start the container until a client is attached (`steersman_node.pods.firstclient`). The output then
 comes straight from the process. It is never read from the log, which is rotated, and drops output on a full disk.
 
 If the container has not waited for the client, its output is relayed as far as possible, and the command fails.

@@ -1,4 +1,4 @@
-"""`replay`: rerun the decisions in a bug report with the servers' code (`control.simulation.replay`)."""
+"""`replay`: rerun the decisions in a bug report with the servers' code (`steersman_control.simulation.replay`)."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from steersman._children import module_command
 from steersman_cli.framework.output import json_option
 from steersman_cli.framework.servers import require_servers
 
@@ -30,6 +31,7 @@ def replay(file: Path, decisions: bool, stop_at: int, output: str) -> None:
     if sys.platform != "linux":
         raise click.ClickException("replay runs the servers' code, which needs Linux: use WSL2 or a virtual machine")
     mode = "decisions" if decisions else output
-    command = require_servers("steer replay").command("replay", str(file), mode, str(stop_at))
+    require_servers("steer replay")
+    command = module_command("steersman_control.simulation.replay", str(file), mode, str(stop_at))
     # Sets of strings have a different order in each process, unless the hash seed is fixed.
     os.execve(command[0], command, {**os.environ, "PYTHONHASHSEED": "0"})  # noqa: S606

@@ -1,8 +1,9 @@
 """Converts services that run in another service's network, IPC or PID namespace, as with `network_mode: service:vpn`.
 
 Each service keeps its own pod, so that it starts, stops and is replaced alone, as with Docker. Pod affinity puts the
-pods on one node, whose agent starts the container in the namespace of its *owner* (`node/pods/sharing.py`). A pod that
-joins a network has none of its own, and a NetworkPolicy isolates it in a cluster that ignores the container options.
+pods on one node, whose agent starts the container in the namespace of its *owner*
+(`node/steersman_node/pods/sharing.py`). A pod that joins a network has none of its own, and a NetworkPolicy isolates it
+in a cluster that ignores the container options.
 
 What happens to a service in another's network, such as the client of a VPN:
 

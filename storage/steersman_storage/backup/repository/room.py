@@ -1,8 +1,8 @@
 """Keeps restic's repository, temporary files and cache, and snapshots, above the floor of a node's disk.
 
-The node sets the floor, as it does for its own writes (`node.volumes.space.room`). An upload is stopped before it gets there,
-the cache is skipped, and pruning repacks only as much as fits. The temporary files are small, and have a lower floor,
-so that a disk under pressure can be backed up to another one.
+The node sets the floor, as it does for its own writes (`steersman_node.volumes.space.room`). An upload is stopped
+before it gets there, the cache is skipped, and pruning repacks only as much as fits. The temporary files are small, and
+have a lower floor, so that a disk under pressure can be backed up to another one.
 """
 
 from __future__ import annotations

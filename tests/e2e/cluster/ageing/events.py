@@ -9,9 +9,9 @@ import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from lab import cluster, faults, hosts, network
-from lab.topology import SEGMENT, Host
 from steersman._files import write_atomically
+from steersman_lab import cluster, faults, hosts, network
+from steersman_lab.topology import SEGMENT, Host
 from tests.e2e.raised import STEER, Lab, eventually
 
 HOUR, DAY = 3600, 86400

@@ -15,14 +15,14 @@ import sys
 from contextlib import closing, redirect_stdout, suppress
 from dataclasses import replace
 
-from control.ca import files
-from lab import cluster
-from lab.topology import GRPC_PORT, REST_PORT, Topology
 from steersman import ApiError, Client
 from steersman import config as configuration
 from steersman.clock import SystemClock
 from steersman.document import Document
 from steersman_cli import main as steer
+from steersman_control.ca import files
+from steersman_lab import cluster
+from steersman_lab.topology import GRPC_PORT, REST_PORT, Topology
 from tests.e2e.raised import deployment, eventually, pod, service
 
 BALANCER, SITE = "172.29.0.200", "web.example"

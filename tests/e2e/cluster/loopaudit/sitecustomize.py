@@ -42,7 +42,7 @@ def check(operation, path):
     frame = sys._getframe()
     while frame := frame.f_back:
         module = frame.f_globals.get("__name__", "")
-        if module.startswith(("node.", "net.", "steersman")):
+        if module.startswith("steersman"):
             callers.append(f"{module}:{frame.f_lineno}")
     os.write(2, f"DISK ON LOOP {' < '.join(callers[:3])}: {operation} {path}\n".encode())
 
@@ -64,7 +64,7 @@ def audit(event, arguments):
 
 
 def instrument():
-    control_plane = sys.modules["node.controlplane.session"].ControlPlane
+    control_plane = sys.modules["steersman_node.controlplane.session"].ControlPlane
     run = control_plane.run
 
     def remember_and_run(self, *args):
@@ -79,5 +79,5 @@ def instrument():
     asyncio.create_subprocess_exec = checked(asyncio.create_subprocess_exec)  # uvloop raises no event
 
 
-if any(argument.endswith("steer-node") for argument in sys.orig_argv[:3]):
+if "steersman_node.main" in sys.orig_argv:
     sys.addaudithook(audit)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Mapping
 
-from node.volumes.transfer.changes import RECENT_S
 from steersman_common.volumes.trash import TRASHED
+from steersman_node.volumes.transfer.changes import RECENT_S
 from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
 from tests.e2e.datahistories.disks import FULL_SHARE

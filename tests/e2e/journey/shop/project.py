@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from lab import registry_images
+from steersman_lab import registry_images
 from tests.e2e.compose import exampleimages
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.record import SHOP, Promise, Record

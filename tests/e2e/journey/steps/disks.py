@@ -6,8 +6,8 @@ import shutil
 from contextlib import suppress
 from typing import Final
 
-from node.volumes.diskimages import loopdevices
 from steersman_common.volumes import failover, local
+from steersman_node.volumes.diskimages import loopdevices
 from tests.e2e.journey.applications import CLAIMS
 from tests.e2e.journey.cluster import PRESSURE_PERIOD_S
 from tests.e2e.journey.excuses import BOOT_S, FAILOVER_S

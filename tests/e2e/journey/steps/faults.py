@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Final
 
-from lab import faults
-from lab.topology import GRPC_PORT, RAFT_PORT, REST_PORT
 from steersman.types import Node
+from steersman_lab import faults
+from steersman_lab.topology import GRPC_PORT, RAFT_PORT, REST_PORT
 from tests.e2e.injection import dropping
 from tests.e2e.journey.cluster import PRESSURE_PERIOD_S
 from tests.e2e.journey.excuses import BOOT_S

@@ -6,9 +6,9 @@ import shlex
 import time
 from typing import Final
 
-from lab.drill.applications import deployment
 from steersman import ApiError
 from steersman.document import Document
+from steersman_lab.drill.applications import deployment
 from tests.e2e.advice import USAGE_ERROR, suggested_commands
 from tests.e2e.journey import applications
 from tests.e2e.journey.excuses import BOOT_S, METRIC_S

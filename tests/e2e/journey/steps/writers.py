@@ -12,13 +12,13 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final
 
-from lab import hosts
-from lab.drill.applications import deployment
 from steersman import quantity
 from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman_common.volumes.local import DEFAULT_PARENT
 from steersman_common.wellknown import HOSTNAME
+from steersman_lab import hosts
+from steersman_lab.drill.applications import deployment
 from tests.e2e.datahistories import classes, oldimages, uploads
 from tests.e2e.datahistories.uploads import AT_ONCE, SLOWLY, Uploader
 from tests.e2e.journey.applications import IMAGE

@@ -12,10 +12,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from control.ca.certificates import ca_hash
-from control.ca.identity import SubjectCache
 from steersman import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
+from steersman_control.ca.certificates import ca_hash
+from steersman_control.ca.identity import SubjectCache
 from tests.support.patience import PATIENCE_S
 
 

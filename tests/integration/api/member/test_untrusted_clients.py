@@ -10,11 +10,11 @@ import grpc
 import grpc.aio
 import pytest
 
-from control.ca import files
-from control.ca.identity import MASTERS, Caller, forwarded_metadata
 from steersman import ApiError, AsyncClient
 from steersman.clock import ManualClock, SystemClock
 from steersman.transport import GrpcTransport, credentials
+from steersman_control.ca import files
+from steersman_control.ca.identity import MASTERS, Caller, forwarded_metadata
 from tests.support.patience import PATIENCE_S
 
 

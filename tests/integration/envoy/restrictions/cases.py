@@ -11,11 +11,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from control.ingress.gateway.definitions import GROUP, HTTP_ROUTE
-from control.ingress.nginx import annotations as nginx
-from control.ingress.nginx.values import PREFIX
 from steersman_common.foreign import CLOSED, table
 from steersman_common.foreign.values import TRAEFIK_PREFIX
+from steersman_control.ingress.gateway.definitions import GROUP, HTTP_ROUTE
+from steersman_control.ingress.nginx import annotations as nginx
+from steersman_control.ingress.nginx.values import PREFIX
 from tests.integration.envoy.annotations import supported
 
 NAMESPACE = "team-a"

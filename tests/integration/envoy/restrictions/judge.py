@@ -17,13 +17,13 @@ from urllib.parse import unquote
 
 from aiohttp import web
 
-from control.api.customresources.controller import DefinitionController
-from control.api.customresources.serving import CustomResources
-from control.ca.identity import member
-from control.ingress.controller import IngressController
-from control.ingress.gateway.definitions import CONTROLLER, GROUP, definitions
-from node.envoy.secrets import self_signed
 from steersman import ApiError
+from steersman_control.api.customresources.controller import DefinitionController
+from steersman_control.api.customresources.serving import CustomResources
+from steersman_control.ca.identity import member
+from steersman_control.ingress.controller import IngressController
+from steersman_control.ingress.gateway.definitions import CONTROLLER, GROUP, definitions
+from steersman_node.envoy.secrets import self_signed
 from tests.integration.envoy.conftest import Node, named
 from tests.integration.envoy.restrictions.cases import (
     FRIEND,

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from control.ingress import ledger
+from steersman_control.ingress import ledger
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.restrictions import cases
 from tests.integration.envoy.restrictions.cases import AUTH_URL, FRIEND, NAMESPACE, STRANGER, Form, Restriction

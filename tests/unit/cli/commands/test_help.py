@@ -122,4 +122,4 @@ def test_running_a_command_imports_neither_other_commands_nor_plug_ins() -> None
     script = "import sys; from steersman_cli.main import run; run(['completion', 'fish']); print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", script], text=True).split()
     assert "steersman_cli.commands.completion" in modules
-    assert not {"steersman_cli.commands.objects.get", "steersman_servers"} & set(modules)
+    assert not {"steersman_cli.commands.objects.get", "steersman_lab"} & set(modules)

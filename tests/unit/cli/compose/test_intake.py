@@ -12,7 +12,6 @@ from urllib.parse import parse_qs
 
 import pytest
 
-from node.volumes.records.inventory import unreadable_directories
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.compose.conversion.convert import convert
@@ -31,6 +30,7 @@ from steersman_common.volumes.hostdata import (
     VolumeFacts,
     Writer,
 )
+from steersman_node.volumes.records.inventory import unreadable_directories
 
 POSTGRES = frozenset(("postgres:17",))
 VOLUME = Need("data", NamedVolume("shop_data"), is_new=True, images=POSTGRES)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from installer.packing import Platform
 from steersman_cli.compose.loading import _program
+from steersman_installer.packing import Platform
 
 find = _program.find.__wrapped__
 

@@ -5,13 +5,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.simulation.cluster import SimulatedCluster
-from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
 from steersman_cli.compose.conversion.convert import convert
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _images
 from steersman_cli.compose.releases._removal import MANAGED_BY, MANAGER_NAME, Remover
+from steersman_control.simulation.cluster import SimulatedCluster
+from steersman_control.simulation.loop import SimulatedLoop
 
 
 @pytest.mark.parametrize("left", ["secret/key", "web:latest", None])

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.sessions.podstatus import STATUS_UNKNOWN, merged_status
 from steersman.types import Pod
 from steersman_cli.compose.releases._inspection import InspectionError, _report
 from steersman_cli.compose.releases._states import Container
+from steersman_control.sessions.podstatus import STATUS_UNKNOWN, merged_status
 from tests.support.patience import PATIENCE_S
 
 NEVER_STARTED = {"state": {"waiting": {"reason": "ContainerCreating"}}}

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from installer.commands import recovery
 from steersman.config import ConfigError
 from steersman_cli.machine import invoker, userfiles
+from steersman_installer.commands import recovery
 
 
 def test_root_keeps_its_own_configuration_file_under_sudo(monkeypatch):

@@ -9,9 +9,6 @@ from unittest.mock import AsyncMock, Mock
 import click
 import pytest
 
-from control.scheduler import fit
-from control.scheduler.decide import Profile
-from control.scheduler.nodes import NodeTable
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman.types import Node
@@ -24,6 +21,9 @@ from steersman_cli.migration.source import MigrationError
 from steersman_common.volumes import failover, local, standardclass
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.local import FINGERPRINT
+from steersman_control.scheduler import fit
+from steersman_control.scheduler.decide import Profile
+from steersman_control.scheduler.nodes import NodeTable
 
 
 def make(path: str, api_version: str = "v1", metadata: Document | None = None, **fields: Any) -> Document:

@@ -4,10 +4,10 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from control.ca.certificates import CertificateAuthority
 from steersman._validity import Validity, validity_of, validity_of_pem
 from steersman.clock import ManualClock
 from steersman_common.checks.certificates import Certificate, judge
+from steersman_control.ca.certificates import CertificateAuthority
 
 NOW = dt.datetime(2026, 6, 1, tzinfo=dt.UTC)
 DAY = dt.timedelta(days=1)

@@ -1,11 +1,11 @@
 import msgspec
 import pytest
 
-from net.diagnosis import Problem
 from steersman.types import Node
 from steersman.v1.cluster_pb2 import Member, MembersResponse
 from steersman_common.checks.health import judge_members, judge_nodes
 from steersman_common.nodes.conditionfields import PodNetworkProblem
+from steersman_net.diagnosis import Problem
 from tests.support.conditions import with_fields
 
 

@@ -10,12 +10,12 @@ import random
 
 import pytest
 
-from control.admission import defaultingressclass
-from control.admission.chain import CREATE, Request, View
-from control.member.bootstrap import ingress_class
-from control.registry import REGISTRY
 from steersman.types.ingress import Ingress
 from steersman_common.components import detection, evidence, ingressclass, switches
+from steersman_control.admission import defaultingressclass
+from steersman_control.admission.chain import CREATE, Request, View
+from steersman_control.member.bootstrap import ingress_class
+from steersman_control.registry import REGISTRY
 from tests.support import addons
 
 SEEDS = 300

@@ -5,10 +5,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.sessions.documents import NodeDocument
 from steersman.types import Node
 from steersman.types.core import NodeAddress
 from steersman_common.network.externaladdresses import ExternalPorts, public_addresses
+from steersman_control.sessions.documents import NodeDocument
 from tests.support.conditions import with_fields
 
 

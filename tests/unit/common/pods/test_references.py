@@ -2,7 +2,7 @@
 
 import json
 
-from control.sessions.documents import PodDocument
+from steersman_control.sessions.documents import PodDocument
 
 
 def test_a_node_is_sent_the_configuration_of_ephemeral_containers():

@@ -4,15 +4,15 @@ import datetime as dt
 
 import pytest
 
-from control import registry
-from control.admission.resourcequota import usage
-from control.scheduler.pod import pod_info
-from control.views import kinds as views
 from steersman.types import Pod
 from steersman_cli.commands.objects.descriptions.nodes import describe_node
 from steersman_cli.commands.objects.descriptions.page import Page
 from steersman_common.kubelet.allocations import pod_requests
 from steersman_common.pods.resources import pod_totals
+from steersman_control import registry
+from steersman_control.admission.resourcequota import usage
+from steersman_control.scheduler.pod import pod_info
+from steersman_control.views import kinds as views
 
 
 def requesting(cpu, **fields):

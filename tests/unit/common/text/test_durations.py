@@ -2,9 +2,9 @@
 
 import pytest
 
-from control.config.member import parse_seconds
 from steersman_cli.framework.units import DURATION
 from steersman_common.text.durations import go_duration, parse_duration
+from steersman_control.config.member import parse_seconds
 
 
 @pytest.mark.parametrize(

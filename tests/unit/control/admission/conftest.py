@@ -5,10 +5,10 @@ from __future__ import annotations
 from copy import deepcopy
 from typing import Any, NamedTuple
 
-from control.admission import CREATE, DELETE, UPDATE, Request, View, admit, validate
-from control.ca.identity import Caller
-from control.registry import REGISTRY
 from steersman.errors import ApiError
+from steersman_control.admission import CREATE, DELETE, UPDATE, Request, View, admit, validate
+from steersman_control.ca.identity import Caller
+from steersman_control.registry import REGISTRY
 
 HOME = View({"metadata": {"name": "ka"}, "status": {"phase": "Active"}})
 

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from control.admission import CREATE, Request
-from control.admission.podsecuritylevels import (
+from steersman_control.admission import CREATE, Request
+from steersman_control.admission.podsecuritylevels import (
     PREFIX,
 )
-from control.registry import REGISTRY
+from steersman_control.registry import REGISTRY
 
 GOOD_SECURITY = {
     "allowPrivilegeEscalation": False,

@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from control import main
-from control.admission import (
+from steersman.errors import ApiError
+from steersman_control import main
+from steersman_control.admission import (
     CREATE,
     DELETE,
     MUTATING,
@@ -26,8 +27,7 @@ from control.admission import (
     replicatedclaims,
     sysctls,
 )
-from control.registry import REGISTRY
-from steersman.errors import ApiError
+from steersman_control.registry import REGISTRY
 from tests.unit.control.admission.conftest import HOME, request
 
 GONE = View(None)

@@ -7,12 +7,12 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from control.admission import Config, admit
-from control.ca.identity import MEMBER_PREFIX, MEMBERS, Caller, member
 from steersman.errors import ApiError, Cause
 from steersman_common.network import tracing
 from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
 from steersman_common.volumes.trash import PERIOD
+from steersman_control.admission import Config, admit
+from steersman_control.ca.identity import MEMBER_PREFIX, MEMBERS, Caller, member
 from tests.unit.control.admission.conftest import cluster, document, request, verdict
 
 NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}

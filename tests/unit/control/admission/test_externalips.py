@@ -2,9 +2,9 @@
 
 import pytest
 
-from control.admission import externalips
-from control.admission.chain import UPDATE, Request, View
-from control.registry import REGISTRY
+from steersman_control.admission import externalips
+from steersman_control.admission.chain import UPDATE, Request, View
+from steersman_control.registry import REGISTRY
 
 HOLDER = {
     "metadata": {"name": "holder", "namespace": "b"},

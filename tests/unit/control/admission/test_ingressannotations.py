@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.admission import ingressannotations
-from control.admission.chain import CREATE, Request, View
-from control.registry import REGISTRY
+from steersman_control.admission import ingressannotations
+from steersman_control.admission.chain import CREATE, Request, View
+from steersman_control.registry import REGISTRY
 
 OURS = {"metadata": {"name": "steersman"}, "spec": {"controller": "steersman.io/ingress"}}
 THEIRS = {"metadata": {"name": "nginx"}, "spec": {"controller": "k8s.io/ingress-nginx"}}

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from control.admission import (
+from steersman_control.admission import (
     CREATE,
     UPDATE,
     Request,
@@ -19,7 +19,7 @@ from control.admission import (
     runtimeclass,
     storageclass,
 )
-from control.registry import REGISTRY
+from steersman_control.registry import REGISTRY
 from tests.support.objects import pod
 
 Objects = Mapping[str, Sequence[Mapping[str, Any]]]

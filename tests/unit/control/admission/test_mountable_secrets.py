@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.admission import Config
+from steersman_control.admission import Config
 from tests.unit.control.admission.conftest import cluster, document, verdict
 
 ENFORCE = "kubernetes.io/enforce-mountable-secrets"

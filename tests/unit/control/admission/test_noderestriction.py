@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from control.admission import CREATE, DELETE, UPDATE, Config, Request, View, noderestriction, validate
-from control.admission import admit as admit_all
-from control.admission.noderestriction import admit
-from control.ca.identity import Caller
-from control.registry import REGISTRY
 from steersman.errors import ApiError
 from steersman_common.nodes.nodelabels import may_label
+from steersman_control.admission import CREATE, DELETE, UPDATE, Config, Request, View, noderestriction, validate
+from steersman_control.admission import admit as admit_all
+from steersman_control.admission.noderestriction import admit
+from steersman_control.ca.identity import Caller
+from steersman_control.registry import REGISTRY
 from tests.support.objects import pod
 
 AGENT = "system:node:n1"

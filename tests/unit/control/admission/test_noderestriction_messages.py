@@ -2,10 +2,10 @@
 
 import pytest
 
-from control.admission import CREATE, DELETE, UPDATE, Request
-from control.admission.noderestriction import admit
-from control.ca.identity import Caller
-from control.registry import REGISTRY
+from steersman_control.admission import CREATE, DELETE, UPDATE, Request
+from steersman_control.admission.noderestriction import admit
+from steersman_control.ca.identity import Caller
+from steersman_control.registry import REGISTRY
 from tests.unit.control.admission.conftest import cluster, document
 
 NODE = document("Node", "n1", {"uid": "1"})

@@ -2,11 +2,11 @@
 
 import pytest
 
-from control.admission import UPDATE, Config, Request, serviceaccount, validate
-from control.admission.chain import Kind
-from control.ca.identity import member
-from control.registry import REGISTRY
 from steersman.errors import ApiError
+from steersman_control.admission import UPDATE, Config, Request, serviceaccount, validate
+from steersman_control.admission.chain import Kind
+from steersman_control.ca.identity import member
+from steersman_control.registry import REGISTRY
 from tests.unit.control.admission.conftest import cluster, document, request, verdict
 
 DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}

@@ -6,9 +6,10 @@ from typing import Any
 
 import pytest
 
-from control.admission import UPDATE, Config, View
-from control.admission.podsecurity import admit
-from control.admission.podsecuritylevels import (
+from steersman_common.pods.securitystandards import BASELINE, LATEST, RESTRICTED, violations
+from steersman_control.admission import UPDATE, Config, View
+from steersman_control.admission.podsecurity import admit
+from steersman_control.admission.podsecuritylevels import (
     PREFIX,
     LevelVersion,
     PodSecurityConfig,
@@ -16,8 +17,7 @@ from control.admission.podsecuritylevels import (
     policy_of,
     read_config,
 )
-from control.ca.identity import Caller
-from steersman_common.pods.securitystandards import BASELINE, LATEST, RESTRICTED, violations
+from steersman_control.ca.identity import Caller
 from tests.unit.control.admission.securepods import good, request, space
 
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from control.admission import UPDATE, View
-from control.admission.podsecurity import admit
 from steersman_common.pods.confinement import baseline_violations
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, ContainerOptions, encoded
 from steersman_common.pods.nodedevices import TUN_DEVICE, NodeDevice
+from steersman_control.admission import UPDATE, View
+from steersman_control.admission.podsecurity import admit
 from tests.unit.control.admission.securepods import good, request, space
 
 DISK = encoded(ContainerOptions(devices=(NodeDevice("/dev/sda", TUN_DEVICE),)))

@@ -2,17 +2,17 @@
 
 import pytest
 
-from control.admission import UPDATE, Config, Request, podsecurity
-from control.admission.podsecuritylevels import (
+from steersman_common.pods.securitystandards import BASELINE, LATEST, RESTRICTED, violations
+from steersman_control.admission import UPDATE, Config, Request, podsecurity
+from steersman_control.admission.podsecuritylevels import (
     PREFIX,
     PodSecurityConfig,
     PodSecurityLevels,
     policy_of,
     read_config,
 )
-from control.ca.identity import Caller
-from control.registry import REGISTRY
-from steersman_common.pods.securitystandards import BASELINE, LATEST, RESTRICTED, violations
+from steersman_control.ca.identity import Caller
+from steersman_control.registry import REGISTRY
 from tests.unit.control.admission.conftest import cluster, document, verdict
 
 APPARMOR = "container.apparmor.security.beta.kubernetes.io/"

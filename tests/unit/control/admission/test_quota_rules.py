@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.admission import resourcequota
-from control.registry import REGISTRY
+from steersman_control.admission import resourcequota
+from steersman_control.registry import REGISTRY
 from tests.unit.control.admission.conftest import document
 
 DEVICES = ".deviceclass.resource.k8s.io/devices"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from control.admission import replicatedclaims
-from control.admission.chain import UPDATE
 from steersman_common.volumes import failover, local
+from steersman_control.admission import replicatedclaims
+from steersman_control.admission.chain import UPDATE
 from tests.unit.control.admission.conftest import cluster, document, request
 
 REPLICATED = failover.storage_class()

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.admission import resourcequota
-from control.registry import REGISTRY
 from steersman.errors import ApiError
 from steersman_common.pods.resources import from_spec, total_requests
+from steersman_control.admission import resourcequota
+from steersman_control.registry import REGISTRY
 from tests.support.objects import pod
 
 PODS, SERVICES, CLAIMS = (REGISTRY.find(kind=kind) for kind in ("Pod", "Service", "PersistentVolumeClaim"))

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.admission import CREATE, Config, Request, View
-from control.admission.serviceaccount import MOUNT_PATH, account_of, admit
-from control.registry import REGISTRY
+from steersman_control.admission import CREATE, Config, Request, View
+from steersman_control.admission.serviceaccount import MOUNT_PATH, account_of, admit
+from steersman_control.registry import REGISTRY
 
 MOUNTED = {"name": "kube-api-access-x4z7p", "readOnly": True, "mountPath": MOUNT_PATH}
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.local import LocalTransport
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.ingress.ownership import RESERVED_HOSTS
 from steersman import ApiError, AsyncClient
 from steersman_common.network import mesh
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.ingress.ownership import RESERVED_HOSTS
 from tests.unit.control.sessions.plane import running_plane
 
 PORTS = [{"port": 80}]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.admission import UPDATE, validate
+from steersman_control.admission import UPDATE, validate
 from tests.unit.control.admission.conftest import HOME, request
 
 

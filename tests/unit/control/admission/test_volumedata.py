@@ -5,14 +5,14 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from control.admission import UPDATE, View, admit, validate
-from control.sessions.streams import target_of
 from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame, VolumesStart
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import PERIOD
 from steersman_common.wellknown import VOLUME_FINALIZER
+from steersman_control.admission import UPDATE, View, admit, validate
+from steersman_control.sessions.streams import target_of
 from tests.unit.control.admission.conftest import request
 
 POLICY = "persistentVolumeReclaimPolicy"

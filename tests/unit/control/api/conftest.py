@@ -6,15 +6,15 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api.context import ApiContext, ClusterNetwork, DynamicAdmission
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.api.simulations import UndoForecast
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.api.context import ApiContext, ClusterNetwork, DynamicAdmission
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.api.simulations import UndoForecast
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.store.local import LocalStore
 
 CONTAINERS = [{"name": "web", "image": "app:1", "command": ["serve"]}, {"name": "proxy", "image": "proxy:1"}]
 WEB = {

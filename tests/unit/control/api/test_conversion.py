@@ -7,16 +7,16 @@ from typing import Any
 
 import pytest
 
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.registry import REGISTRY
-from control.registry.versions import version_of
-from control.store.local import LocalStore
 from steersman import ApiError, AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.api.context import ApiContext
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.versions import version_of
+from steersman_control.store.local import LocalStore
 
 SLICES = REGISTRY.find(kind="EndpointSlice")
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from control.api import features
 from steersman.errors import ApiError
+from steersman_control.api import features
 
 
 @pytest.fixture

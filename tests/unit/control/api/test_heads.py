@@ -1,6 +1,6 @@
 """The audit log gets an object's name, whatever else the request holds."""
 
-from control.api.heads import head_of
+from steersman_control.api.heads import head_of
 
 
 def test_null_and_invalid_fields_do_not_hide_the_name():

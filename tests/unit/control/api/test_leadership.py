@@ -3,7 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
-from control.api.leadership import Leadership
+from steersman_control.api.leadership import Leadership
 
 
 async def test_a_member_ends_also_while_the_work_of_its_last_term_is_ending():

@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.api.openapi_definitions import Definitions, definition_name
-from control.registry.kinds.apps import DEPLOYMENTS
 from steersman import ApiError
+from steersman_control.api.openapi_definitions import Definitions, definition_name
+from steersman_control.registry.kinds.apps import DEPLOYMENTS
 
 OPEN = {"type": "object", "x-kubernetes-preserve-unknown-fields": True, "properties": {"a": {"type": "string"}}}
 

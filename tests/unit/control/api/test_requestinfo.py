@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.requestinfo import RequestInfo, request_info
 from steersman.errors import ApiError
+from steersman_control.api.requestinfo import RequestInfo, request_info
 
 
 @pytest.mark.parametrize(

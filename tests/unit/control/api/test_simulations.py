@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.api.simulations import Settings, Simulations
-from control.api.simulationslots import TURN_S, SimulationSlots
-from control.ca.identity import AUTHENTICATED, Caller
 from steersman.errors import ApiError
+from steersman_control.api.simulations import Settings, Simulations
+from steersman_control.api.simulationslots import TURN_S, SimulationSlots
+from steersman_control.ca.identity import AUTHENTICATED, Caller
 from tests.unit.control.api.conftest import ApiUnderTest
 
 
@@ -30,8 +30,8 @@ async def test_nobody_can_take_all_slots(
     async def forever(*_: object) -> Any:
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("control.api.simulations.HANDOVER_S", 0)
-    monkeypatch.setattr("control.api.simulationslots.TURN_S", 0)
+    monkeypatch.setattr("steersman_control.api.simulations.HANDOVER_S", 0)
+    monkeypatch.setattr("steersman_control.api.simulationslots.TURN_S", 0)
     simulations = Simulations(api.context, Settings())
     monkeypatch.setattr(simulations, "_state", forever)  # hold the slot without starting a process
     callers = [api.admin if user == "admin" else Caller(user, frozenset((AUTHENTICATED,))) for user in users]

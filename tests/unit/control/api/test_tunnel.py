@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api.tunnel import Pump
+from steersman_control.api.tunnel import Pump
 
 
 @pytest.mark.parametrize("turns", range(1, 10))

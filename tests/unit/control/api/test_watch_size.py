@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.api.reads import watches
+from steersman_control.api.reads import watches
 
 
 @pytest.mark.parametrize("resumed", [False, True])

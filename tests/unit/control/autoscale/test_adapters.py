@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from control.autoscale.adapters import Adapters
 from steersman.selectors import parse
+from steersman_control.autoscale.adapters import Adapters
 
 
 async def test_whatever_a_metric_is_called_it_is_one_part_of_the_path() -> None:

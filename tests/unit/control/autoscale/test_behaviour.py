@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.autoscale.behaviour import (
+from steersman_control.autoscale.behaviour import (
     DEFAULT_DOWN,
     DEFAULT_UP,
     RateLimit,

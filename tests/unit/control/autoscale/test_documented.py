@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.behaviour import ScaleEvent, decide, still_counted, still_needed
-from control.autoscale.horizontal import History, evaluate, rules_of
-from control.autoscale.proposals import Measurement, Scale
-from control.autoscale.replicas import PodMetricsInfo, Sample, by_average, by_utilization
 from steersman.types.autoscaling import HorizontalPodAutoscaler
+from steersman_control.autoscale.behaviour import ScaleEvent, decide, still_counted, still_needed
+from steersman_control.autoscale.horizontal import History, evaluate, rules_of
+from steersman_control.autoscale.proposals import Measurement, Scale
+from steersman_control.autoscale.replicas import PodMetricsInfo, Sample, by_average, by_utilization
 
 NOW = dt.datetime(2026, 3, 1, 12, tzinfo=dt.UTC)
 LONG_AGO = NOW - dt.timedelta(hours=1)

@@ -5,14 +5,14 @@ import datetime as dt
 import pytest
 from msgspec.structs import replace
 
-from control.autoscale.gaps import MAX_SILENCE, Unreported, first_gap
-from control.autoscale.horizontal import History, evaluate
-from control.autoscale.proposals import Measurement, Scale
-from control.autoscale.steps import Gap, Step
 from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman_common.nodes.recovery import RECOVERED_OUTAGE
+from steersman_control.autoscale.gaps import MAX_SILENCE, Unreported, first_gap
+from steersman_control.autoscale.horizontal import History, evaluate
+from steersman_control.autoscale.proposals import Measurement, Scale
+from steersman_control.autoscale.steps import Gap, Step
 
 SINCE = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 SECOND = dt.timedelta(seconds=1)

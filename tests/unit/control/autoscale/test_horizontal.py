@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.behaviour import Recommendation, ScaleEvent
-from control.autoscale.horizontal import History, Outcome, evaluate
-from control.autoscale.proposals import Measurement, Scale
-from control.autoscale.replicas import PodMetricsInfo, Sample
 from steersman.types.autoscaling import HorizontalPodAutoscaler
+from steersman_control.autoscale.behaviour import Recommendation, ScaleEvent
+from steersman_control.autoscale.horizontal import History, Outcome, evaluate
+from steersman_control.autoscale.proposals import Measurement, Scale
+from steersman_control.autoscale.replicas import PodMetricsInfo, Sample
 
 NOW = dt.datetime(2026, 3, 1, 12, tzinfo=dt.UTC)
 LONG_AGO = NOW - dt.timedelta(hours=1)

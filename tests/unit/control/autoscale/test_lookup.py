@@ -4,10 +4,10 @@ import datetime as dt
 
 import pytest
 
-from control.autoscale.prometheus import names
-from control.autoscale.prometheus.duplicates import Targets
-from control.autoscale.prometheus.lookup import Scope
-from control.autoscale.prometheus.server import Series
+from steersman_control.autoscale.prometheus import names
+from steersman_control.autoscale.prometheus.duplicates import Targets
+from steersman_control.autoscale.prometheus.lookup import Scope
+from steersman_control.autoscale.prometheus.server import Series
 
 
 def series(value, **labels):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import datetime as dt
 
-from control.autoscale.metrics_cache import MetricsCache
 from steersman import selectors
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from steersman_control.autoscale.metrics_cache import MetricsCache
 
 LABELS = {("shop", "web"): {"app": "web"}, ("shop", "db"): {"app": "db"}, ("bank", "web"): {"app": "web"}}
 

@@ -8,17 +8,17 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.prometheus.promql import matchers
-from control.autoscale.prometheus.rules import (
+from steersman.selectors import parse
+from steersman_control.autoscale.prometheus.promql import matchers
+from steersman_control.autoscale.prometheus.rules import (
     Configuration,
     ConfigurationError,
     CustomRule,
     ExternalRule,
     read_configuration,
 )
-from control.autoscale.prometheus.source import Prometheus
-from control.autoscale.steps import UnusableMetricError
-from steersman.selectors import parse
+from steersman_control.autoscale.prometheus.source import Prometheus
+from steersman_control.autoscale.steps import UnusableMetricError
 
 CONFIGURATION = Configuration(
     "http://127.0.0.1:9090",

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from control.autoscale.replicas import (
+from steersman_control.autoscale.replicas import (
     PodMetricsInfo,
     Sample,
     Tolerances,
@@ -16,7 +16,7 @@ from control.autoscale.replicas import (
     by_utilization,
     by_value,
 )
-from control.autoscale.steps import UnusableMetricError
+from steersman_control.autoscale.steps import UnusableMetricError
 
 NOW = dt.datetime(2026, 3, 1, 12, tzinfo=dt.UTC)
 LONG_AGO = NOW - dt.timedelta(hours=1)

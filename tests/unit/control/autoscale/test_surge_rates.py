@@ -2,11 +2,11 @@
 
 import datetime as dt
 
-from control.autoscale.proposals import Measurement
-from control.autoscale.replicas import PodMetricsInfo, Sample
-from control.autoscale.surges import Surges, without_start_ups
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from steersman_control.autoscale.proposals import Measurement
+from steersman_control.autoscale.replicas import PodMetricsInfo, Sample
+from steersman_control.autoscale.surges import Surges, without_start_ups
 
 
 def test_a_terminating_pods_surge_does_not_make_the_others_look_idle():

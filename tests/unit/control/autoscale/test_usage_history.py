@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.autoscale import usage_history
-from control.autoscale.usage_history import MAX_STEPS, STEP_S, UsageHistory
+from steersman_control.autoscale import usage_history
+from steersman_control.autoscale.usage_history import MAX_STEPS, STEP_S, UsageHistory
 
 
 def recorded(*samples: tuple[str, int, int]) -> UsageHistory:

@@ -10,7 +10,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from control.ca.certificates import (
+from steersman.clock import ManualClock
+from steersman_control.ca.certificates import (
     NODE_LIFE,
     CertificateAuthority,
     CertificateError,
@@ -18,8 +19,7 @@ from control.ca.certificates import (
     needs_renewal,
     server_names,
 )
-from control.ca.identity import NODES, SubjectCache
-from steersman.clock import ManualClock
+from steersman_control.ca.identity import NODES, SubjectCache
 
 
 @pytest.fixture

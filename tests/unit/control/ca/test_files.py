@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files
-from control.ca.certificates import CertificateError, ca_hash
 from steersman.clock import ManualClock
+from steersman_control.ca import files
+from steersman_control.ca.certificates import CertificateError, ca_hash
 
 
 def test_files_are_for_their_owner_only(tmp_path):

@@ -4,11 +4,11 @@ import datetime as dt
 
 import msgspec
 
-from control.ca import files, node_keys, users
-from control.ca.certificates import USER_LIFE
-from control.store.interface import Put, Txn
-from control.store.local import LocalStore
 from steersman.clock import SystemClock
+from steersman_control.ca import files, node_keys, users
+from steersman_control.ca.certificates import USER_LIFE
+from steersman_control.store.interface import Put, Txn
+from steersman_control.store.local import LocalStore
 
 NOW, SECOND = dt.datetime(2026, 1, 1, tzinfo=dt.UTC), dt.timedelta(seconds=1)
 

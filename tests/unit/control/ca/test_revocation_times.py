@@ -3,10 +3,10 @@
 import datetime as dt
 from itertools import product
 
-from control.ca.certificates import CertificateAuthority
-from control.ca.identity import holder_of
-from control.ca.users import UserRecord
 from steersman.clock import ManualClock
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_control.ca.identity import holder_of
+from steersman_control.ca.users import UserRecord
 from tests.support.hostclock import HostClock
 
 

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from control.ca import files, service_account_keys
-from control.ca.certificates import CertificateError, pem_blocks
-from control.ca.files import PkiFolder
-from control.ca.rotation import rotate
-from control.member.certificate import ensure_valid
 from steersman.clock import SystemClock
+from steersman_control.ca import files, service_account_keys
+from steersman_control.ca.certificates import CertificateError, pem_blocks
+from steersman_control.ca.files import PkiFolder
+from steersman_control.ca.rotation import rotate
+from steersman_control.member.certificate import ensure_valid
 
 CLOCK = SystemClock()
 

@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from control.ca.tokens import PREFIX, JoinTokens, TokenError
-from control.store.local import LocalStore
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.ca.tokens import PREFIX, JoinTokens, TokenError
+from steersman_control.store.local import LocalStore
 
 
 class Tokens:

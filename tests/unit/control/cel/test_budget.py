@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control import cel
-from control.cel.types import DOUBLE, DYN, list_of
+from steersman_control import cel
+from steersman_control.cel.types import DOUBLE, DYN, list_of
 from tests.support.steps import at_most_calls
 
 SHARED = "[[1]]" + ".map(a, [a, a])" * 30  # a few hundred bytes with a billion leaves

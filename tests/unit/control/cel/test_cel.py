@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from control.cel import Budget, CompileError, CostError, EvaluationError, compile_expression
-from control.cel.types import DOUBLE, DURATION, DYN, INT, STRING, TIMESTAMP, Type, list_of, map_of
+from steersman_control.cel import Budget, CompileError, CostError, EvaluationError, compile_expression
+from steersman_control.cel.types import DOUBLE, DURATION, DYN, INT, STRING, TIMESTAMP, Type, list_of, map_of
 
 OBJECT = Type(
     "object",

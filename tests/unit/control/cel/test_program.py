@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from control.cel import CompileError, EvaluationError, Program, compile_expression
-from control.cel.types import BOOL, DYN
+from steersman_control.cel import CompileError, EvaluationError, Program, compile_expression
+from steersman_control.cel.types import BOOL, DYN
 
 OBJECT = {"name": "a", "enabled": True}
 WORKING = {

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from control.cel import EvaluationError, compile_expression
-from control.cel.types import DYN
+from steersman_control.cel import EvaluationError, compile_expression
+from steersman_control.cel.types import DYN
 
 VALUES = {"nothing": None, "record": {"text": "a", "empty": None, "date": "2024-01-02", "count": 1}}
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from control.config.member import ConfigError, MemberConfig, parse_bytes, parse_resources
+from steersman_control.config.member import ConfigError, MemberConfig, parse_bytes, parse_resources
 
 
 def config(**more: object) -> MemberConfig:

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from control.config.member import ConfigError, MemberConfig
-from control.store.etcd.address import EtcdAddress, EtcdTls
+from steersman_control.config.member import ConfigError, MemberConfig
+from steersman_control.store.etcd.address import EtcdAddress, EtcdTls
 
 ETCD = {
     "store": "etcd://10.0.0.1:2379,10.0.0.2:2379?prefix=/one",

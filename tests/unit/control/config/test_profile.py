@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from control import admission
-from control.config.member import MemberConfig
-from control.config.profile import HARDENED, PROFILES
-from control.member import startup
-from control.registry import REGISTRY
-from lab import topology
 from steersman.errors import ApiError
+from steersman_control import admission
+from steersman_control.config.member import MemberConfig
+from steersman_control.config.profile import HARDENED, PROFILES
+from steersman_control.member import startup
+from steersman_control.registry import REGISTRY
+from steersman_lab import topology
 
 
 def hardened(tmp_path: Path, **flags: Any) -> MemberConfig:

@@ -2,9 +2,9 @@ from pathlib import Path
 
 import pytest
 
-from control import main
-from control.config import sizing
-from control.config.sizing import MIB
+from steersman_control import main
+from steersman_control.config import sizing
+from steersman_control.config.sizing import MIB
 
 FLAGS = ["--name=c", "--data-dir=/d", "--pki-dir=/p", "--raft-listen=10.0.0.1:7444"]
 

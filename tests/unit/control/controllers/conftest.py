@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.views.kinds import DaemonSet, Deployment, Pod, ReplicaSet, StatefulSet
+from steersman_control.views.kinds import DaemonSet, Deployment, Pod, ReplicaSet, StatefulSet
 from tests.support.objects import stored_pod
 
 NOW = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)

@@ -7,10 +7,10 @@ from unittest.mock import AsyncMock
 import pytest
 from prometheus_client import REGISTRY
 
-from control.controllers.requests import counted
 from steersman.client import AsyncClient
 from steersman.clock import ManualClock
 from steersman.errors import ApiError
+from steersman_control.controllers.requests import counted
 
 
 async def test_a_refused_call_is_counted_by_its_code_and_still_raises() -> None:

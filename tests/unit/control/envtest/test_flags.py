@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from control import main
-from control.envtest import gates
-from control.envtest.arguments import Arguments, UsageError
-from control.envtest.flags import translate
+from steersman_control import main
+from steersman_control.envtest import gates
+from steersman_control.envtest.arguments import Arguments, UsageError
+from steersman_control.envtest.flags import translate
 from tests.check.parts import ROOT
 
 
@@ -74,7 +74,7 @@ def test_only_envtest_changes_the_api_servers_settings():
     """They can turn off authorization, admission and fsync, so no flag or file of a real member may reach them."""
     setting = re.compile(r"""\bapiserver=|ApiServerConfig\([^)]""")
     sources = [path for path in (ROOT / "control").rglob("*.py") if setting.search(path.read_text())]
-    assert sources == [ROOT / "control/envtest/flags.py"]
+    assert sources == [ROOT / "control/steersman_control/envtest/flags.py"]
     assert "apiserver" not in [option.name for option in main.run.params]  # options are passed to MemberConfig by name
 
 

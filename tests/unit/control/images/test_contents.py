@@ -7,11 +7,11 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.images import contents as module
-from control.images.contents import Contents, DigestError, RegistryFullError
-from control.images.peers import Peers
 from steersman.clock import ManualClock, SystemClock, SystemEntropy
 from steersman_common.volumes.room import Floor, Space
+from steersman_control.images import contents as module
+from steersman_control.images.contents import Contents, DigestError, RegistryFullError
+from steersman_control.images.peers import Peers
 
 
 def digest_of(data):

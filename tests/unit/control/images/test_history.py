@@ -11,16 +11,16 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from control.images.contents import Contents, RegistryFullError
-from control.images.eviction import copy_with_room, with_room
-from control.images.names import ImageNames
-from control.images.quota import Quotas
-from control.images.scopes import CLUSTER, Scope
-from control.images.service import ImageRegistry, NotKeptError
-from control.store.interface import Cause, Put, Txn
-from control.store.local import LocalStore
 from steersman.clock import ManualClock, SystemEntropy
 from steersman_common.images.namespaces import QUOTA
+from steersman_control.images.contents import Contents, RegistryFullError
+from steersman_control.images.eviction import copy_with_room, with_room
+from steersman_control.images.names import ImageNames
+from steersman_control.images.quota import Quotas
+from steersman_control.images.scopes import CLUSTER, Scope
+from steersman_control.images.service import ImageRegistry, NotKeptError
+from steersman_control.store.interface import Cause, Put, Txn
+from steersman_control.store.local import LocalStore
 
 SIZE = 100_000
 SHOP, BLOG = Scope("shop", "shop"), Scope("blog", "blog")

@@ -2,7 +2,7 @@ import json
 
 import pytest
 
-from control.images.manifests import DOCKER_MANIFEST, OCI_INDEX, OCI_MANIFEST, ManifestError, read
+from steersman_control.images.manifests import DOCKER_MANIFEST, OCI_INDEX, OCI_MANIFEST, ManifestError, read
 
 
 def test_an_image_names_its_configuration_and_layers():

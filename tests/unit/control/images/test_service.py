@@ -6,12 +6,12 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.images.contents import Contents
-from control.images.names import ImageNames
-from control.images.scopes import CLUSTER
-from control.images.service import ImageRegistry, TooFewCopiesError
-from control.store.local import LocalStore
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_control.images.contents import Contents
+from steersman_control.images.names import ImageNames
+from steersman_control.images.scopes import CLUSTER
+from steersman_control.images.service import ImageRegistry, TooFewCopiesError
+from steersman_control.store.local import LocalStore
 
 
 @pytest.fixture

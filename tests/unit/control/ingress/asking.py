@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 import yaml
 
-from control.ingress import ingresses, joining, rules
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import PathMatch, Port, Route, TextMatch
+from steersman_control.ingress import ingresses, joining, rules
 
 
 def ingress(text: str, name: str = "site", created: int = 0, **annotations: Any) -> Ingress:

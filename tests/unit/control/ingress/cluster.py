@@ -8,9 +8,9 @@ from typing import Any
 
 import yaml
 
-from control.autoscale.waking import Waking
-from control.ingress.controller import IngressController
 from steersman.types.proxy import ProxyHost, ProxyPorts, Route
+from steersman_control.autoscale.waking import Waking
+from steersman_control.ingress.controller import IngressController
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import rule
 from tests.unit.control.sessions.plane import Plane, unpacked

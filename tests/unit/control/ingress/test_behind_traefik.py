@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress import ingresses
-from control.ingress.nginx.globalsettings import GlobalSettings
 from steersman.types.ingress import Ingress
 from steersman_common.components import detection, evidence, ingressclass, switches
+from steersman_control.ingress import ingresses
+from steersman_control.ingress.nginx.globalsettings import GlobalSettings
 from tests.support import addons
 
 ADDRESS = {"manager": ingressclass.ACTOR, "fieldsV1": {"f:status": {"f:loadBalancer": {"f:ingress": {}}}}}

@@ -8,14 +8,14 @@ import pytest
 from cryptography import x509
 from prometheus_client import REGISTRY
 
-from control.ca.certificates import CertificateAuthority
-from control.controllers.framework.statusconflicts import UNDONE_MAX
-from control.ingress import ledger, proxyservice
 from steersman.errors import ApiError
 from steersman_common.components import switches
 from steersman_common.foreign.values import ENABLE_LB
 from steersman_common.network import externaladdresses
 from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_control.controllers.framework.statusconflicts import UNDONE_MAX
+from steersman_control.ingress import ledger, proxyservice
 from tests.support import addons
 from tests.support.patience import until
 from tests.unit.control.ingress.cluster import NODE, NODE_ADDRESS, TLS_SECRET, Agent, IngressCluster

@@ -1,4 +1,4 @@
-from control.ingress.gatewayobjects import Lookup
+from steersman_control.ingress.gatewayobjects import Lookup
 from tests.unit.control.sessions.plane import running_plane
 
 

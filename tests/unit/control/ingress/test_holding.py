@@ -3,11 +3,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from control.ingress import holding, ingresses, reports
-from control.ingress.ownership import Ownership
-from control.ingress.reach import Network, Reach
 from steersman.types import Ingress, Service
 from steersman_common.network.holding import HOLD_REQUESTS, MONITOR_PATHS
+from steersman_control.ingress import holding, ingresses, reports
+from steersman_control.ingress.ownership import Ownership
+from steersman_control.ingress.reach import Network, Reach
 from tests.unit.control.ingress.asking import Proxies, ingress, rule
 from tests.unit.control.ingress.gateway.world import HTTP, Translated, gateway
 

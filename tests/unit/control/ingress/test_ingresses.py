@@ -2,11 +2,11 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.ingresses import translate
-from control.ingress.joining import join
 from steersman.types.ingress import Ingress
 from steersman_common.components.ingressclass import Rule
 from steersman_common.network.ingressproxy import BUILT_IN_CONTROLLER
+from steersman_control.ingress.ingresses import translate
+from steersman_control.ingress.joining import join
 from tests.unit.control.ingress.asking import Proxies, ingress, rule, service_of
 
 # The examples of Kubernetes' documentation of path types: type, path, request, whether it matches.

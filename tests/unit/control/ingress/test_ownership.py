@@ -8,17 +8,17 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.admission import proxysettings
-from control.admission.chain import CREATE, Request, View
-from control.ingress import assembly, ingresses, reports
-from control.ingress.claims import SHARE_WITH
-from control.ingress.gateway.translation import Translator
-from control.ingress.ownership import RESERVED_HOSTS, Ownership, reservations
-from control.ingress.rules import covering, named_by_route
-from control.registry import REGISTRY
 from steersman.types import Namespace
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import Chain
+from steersman_control.admission import proxysettings
+from steersman_control.admission.chain import CREATE, Request, View
+from steersman_control.ingress import assembly, ingresses, reports
+from steersman_control.ingress.claims import SHARE_WITH
+from steersman_control.ingress.gateway.translation import Translator
+from steersman_control.ingress.ownership import RESERVED_HOSTS, Ownership, reservations
+from steersman_control.ingress.rules import covering, named_by_route
+from steersman_control.registry import REGISTRY
 from tests.unit.control.ingress.asking import choose, ingress, rule
 from tests.unit.control.ingress.gateway.world import Translated, gateway, route
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from control.ingress import ingresses
-from control.ingress.reach import Network, Reach
 from steersman.types import ObjectMeta, Service
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.proxy import AddressBlock, Route
 from steersman_common.network.networkpolicies import read
+from steersman_control.ingress import ingresses
+from steersman_control.ingress.reach import Network, Reach
 from tests.unit.control.ingress.asking import ingress, rule
 
 AUTH = Service.from_dict(

@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from control.ingress.gateway.views import GRPCRoute
-from control.ingress.gatewayobjects import DISCOVERY_INTERVAL_S
-from control.ingress.statuswriter import FIRST_RETRY_S, REPORT_AFTER_S, StatusWrite, StatusWriter
+from steersman_control.ingress.gateway.views import GRPCRoute
+from steersman_control.ingress.gatewayobjects import DISCOVERY_INTERVAL_S
+from steersman_control.ingress.statuswriter import FIRST_RETRY_S, REPORT_AFTER_S, StatusWrite, StatusWriter
 from tests.unit.control.sessions.plane import Plane, running_plane
 
 ROUTE = GRPCRoute.from_dict({"metadata": {"name": "shop", "namespace": "default", "uid": "1"}})

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from control.controllers.framework.statusconflicts import UNDONE_MAX
-from control.ingress.takenports import PORT_TAKEN, STATUS_ERROR, PortUsers
 from steersman.document import Document
 from steersman.types import Service
 from steersman.types.core import NodeAddress
+from steersman_control.controllers.framework.statusconflicts import UNDONE_MAX
+from steersman_control.ingress.takenports import PORT_TAKEN, STATUS_ERROR, PortUsers
 from tests.support.patience import until
 from tests.unit.control.ingress.cluster import NODE, NODE_ADDRESS, IngressCluster
 from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, Translated, gateway

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from control.admission import View, foreignsettings
-from control.ingress import ingresses, joining
-from control.ingress.traefik import Backends
 from steersman.types import Service
 from steersman.types.ingress import Ingress
 from steersman_common.components.ingressclass import Rule
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER, TRAEFIK_PREFIX
+from steersman_control.admission import View, foreignsettings
+from steersman_control.ingress import ingresses, joining
+from steersman_control.ingress.traefik import Backends
 from tests.unit.control.ingress.asking import Proxies, rule, service_of
 from tests.unit.control.insight.why.world import Scene
 

@@ -6,12 +6,12 @@ import asyncio
 
 import pytest
 
-from control.autoscale.waking import ServiceState, Waking
-from control.ingress import workloadstates
-from control.ingress.workloadstates import Hosts, WorkloadStates
 from steersman.clock import ManualClock
 from steersman.types.proxy import ASLEEP, STOPPED, Backend, Route
 from steersman_common.network.holding import HOLD_REQUESTS
+from steersman_control.autoscale.waking import ServiceState, Waking
+from steersman_control.ingress import workloadstates
+from steersman_control.ingress.workloadstates import Hosts, WorkloadStates
 from tests.support.patience import until
 from tests.unit.control.ingress.cluster import NODE, NODE_ADDRESS, Agent, IngressCluster
 from tests.unit.control.sessions.plane import running_plane

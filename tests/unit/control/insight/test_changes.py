@@ -7,10 +7,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.insight import changes, trace
-from control.insight.undo.entry import Inverse
-from control.insight.undo.plan import inverse
 from steersman_common.changes import LAST_APPLIED
+from steersman_control.insight import changes, trace
+from steersman_control.insight.undo.entry import Inverse
+from steersman_control.insight.undo.plan import inverse
 from tests.unit.control.insight.why.world import Scene, pod
 
 CONFIG = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {colour: %s, size: big}}"

@@ -1,10 +1,10 @@
 """An object's history shows each write's kind, changes, and the chain of causes behind it."""
 
-from control.insight.history import chain, entries
-from control.store.history import History
-from control.store.interface import Cause, Delete, Put, Txn
-from control.store.mvcc import Mvcc
 from steersman_common.changes import Change
+from steersman_control.insight.history import chain, entries
+from steersman_control.store.history import History
+from steersman_control.store.interface import Cause, Delete, Put, Txn
+from steersman_control.store.mvcc import Mvcc
 
 
 class Past:

@@ -4,10 +4,10 @@ import datetime as dt
 
 import pytest
 
-from control.insight import point_in_time
-from control.store.history import History
-from control.store.interface import CompactedError, Put, Txn
-from control.store.mvcc import Mvcc
+from steersman_control.insight import point_in_time
+from steersman_control.store.history import History
+from steersman_control.store.interface import CompactedError, Put, Txn
+from steersman_control.store.mvcc import Mvcc
 
 NOW = dt.datetime(2026, 1, 31, 12, tzinfo=dt.UTC)
 
@@ -69,7 +69,7 @@ def test_the_present_is_the_newest_revision_whatever_the_clock_says(minutes: int
 
 
 def test_revisions_that_changed_nothing_here_do_not_hide_the_oldest_time() -> None:
-    from control.store.etcd.mirror import Mirror
+    from steersman_control.store.etcd.mirror import Mirror
 
     mirror = Mirror()
     mirror.begin(5)

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.insight.targets import ROLES, Group, Objects, Targets, groups
+from steersman_control.insight.targets import ROLES, Group, Objects, Targets, groups
 
 P = "__meta_kubernetes_"
 NODE = {

@@ -3,10 +3,10 @@ from __future__ import annotations
 import asyncio
 from types import SimpleNamespace
 
-from control.api.cluster.members import MemberAddresses
-from control.member import apiaddress, bootstrap
 from steersman.types import EndpointSlice, Service
 from steersman_common.process.cancellation import cancel_and_wait
+from steersman_control.api.cluster.members import MemberAddresses
+from steersman_control.member import apiaddress, bootstrap
 from tests.support.clusters import new_cluster
 from tests.support.patience import until
 

@@ -7,10 +7,10 @@ import datetime as dt
 import grpc.aio
 import pytest
 
-from control.member.backupjobs import settings, timing
 from steersman.clock import parse_time, rfc3339
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.results import schedule_problem
+from steersman_control.member.backupjobs import settings, timing
 
 NOW = dt.datetime(2026, 1, 1, 3, 5, tzinfo=dt.UTC)
 HOUR, DAY = dt.timedelta(hours=1), dt.timedelta(days=1)

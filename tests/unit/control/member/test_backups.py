@@ -5,11 +5,11 @@ import zlib
 
 from prometheus_client import CollectorRegistry
 
-from control.config.member import MemberConfig
-from control.member.backups import ScheduledSnapshots
 from steersman._files import open_atomically
 from steersman.clock import ManualClock
 from steersman.v1 import cluster_pb2 as pb
+from steersman_control.config.member import MemberConfig
+from steersman_control.member.backups import ScheduledSnapshots
 
 
 async def test_an_unreadable_snapshot_and_the_remains_of_a_killed_one_are_removed(tmp_path):

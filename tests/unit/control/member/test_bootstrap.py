@@ -7,11 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.api.cluster.members import MemberAddresses, Members
-from control.member import bootstrap
-from control.store.local import LocalStore
 from steersman.errors import ApiError
 from steersman_common.foreign.values import local_path_class
+from steersman_control.api.cluster.members import MemberAddresses, Members
+from steersman_control.member import bootstrap
+from steersman_control.store.local import LocalStore
 from tests.support.clusters import new_cluster
 
 

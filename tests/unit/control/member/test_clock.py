@@ -5,7 +5,7 @@ import datetime as dt
 import pytest
 from prometheus_client import CollectorRegistry
 
-from control.member.clock import ACCEPT_JUMP_AFTER_S, CHECK_INTERVAL_S, STEP_S, SteadyClock
+from steersman_control.member.clock import ACCEPT_JUMP_AFTER_S, CHECK_INTERVAL_S, STEP_S, SteadyClock
 
 BEGIN = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 

@@ -5,12 +5,12 @@ import errno
 
 import msgspec
 
-from control.member import ipv6listener
-from control.registry import REGISTRY
-from control.store.interface import Put, Txn
-from control.store.local import LocalStore
 from steersman.clock import ManualClock
 from steersman_common.settings import API_OVER_IPV6
+from steersman_control.member import ipv6listener
+from steersman_control.registry import REGISTRY
+from steersman_control.store.interface import Put, Txn
+from steersman_control.store.local import LocalStore
 from tests.support.patience import until
 
 

@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.insight.why.clues.story import is_person, writer
-from control.member.backupjobs import process
 from steersman.v1 import cluster_pb2 as pb
+from steersman_control.insight.why.clues.story import is_person, writer
+from steersman_control.member.backupjobs import process
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from control.config.member import ConfigError, MemberConfig
-from control.member.joining import has_log, join, reason_to_wait
 from steersman.clock import ManualClock
 from steersman.v1 import cluster_pb2 as pb
+from steersman_control.config.member import ConfigError, MemberConfig
+from steersman_control.member.joining import has_log, join, reason_to_wait
 
 CONFIG = MemberConfig(name="b", data_dir=Path("/d"), pki_dir=Path("/p"), raft_listen="b:7444", join=("a:7443",))
 

@@ -8,23 +8,23 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control import registry
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca.identity import member
-from control.images.contents import Contents, QuotaError
-from control.images.names import ImageNames
-from control.images.quota import Quotas
-from control.images.service import ImageRegistry
-from control.member import bootstrap, migration
-from control.store.interface import NoLeaderError, Put, Txn
-from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.document import annotations_of
 from steersman_common.settings import RETIRED_SWITCHES
+from steersman_control import registry
+from steersman_control.api.context import ApiContext
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.identity import member
+from steersman_control.images.contents import Contents, QuotaError
+from steersman_control.images.names import ImageNames
+from steersman_control.images.quota import Quotas
+from steersman_control.images.service import ImageRegistry
+from steersman_control.member import bootstrap, migration
+from steersman_control.store.interface import NoLeaderError, Put, Txn
+from steersman_control.store.local import LocalStore
 
 MARK, QUOTA = "steersman.io/default-toleration", "steersman.io/image-quota"
 ON_NODES, PERIOD = "steersman.io/load-balancer-on-nodes", "steersman.io/trash-period"

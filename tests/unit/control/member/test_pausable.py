@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from control.member.supervision import Pausable
 from steersman_common.process.cancellation import cancel_all
+from steersman_control.member.supervision import Pausable
 
 
 async def test_a_part_is_stopped_during_a_pause_and_started_after_it():

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from control.member.pki import pki
+from steersman_control.member.pki import pki
 
 
 def run(*words: object, code: int = 0) -> list[str]:

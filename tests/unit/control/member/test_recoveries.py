@@ -6,10 +6,10 @@ import asyncio
 
 import pytest
 
-from control.member.backupjobs.recoveries import NodeRecoveries
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backups.job import Report
+from steersman_control.member.backupjobs.recoveries import NodeRecoveries
 
 
 class Children:

@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.ca import files
-from control.ca.certificates import server_names
-from control.member.relocation import drop_former_addresses
 from steersman import _interfaces
 from steersman.clock import SystemClock
 from steersman_common.cluster.relocation import Location
+from steersman_control.ca import files
+from steersman_control.ca.certificates import server_names
+from steersman_control.member.relocation import drop_former_addresses
 
 OLD = "192.0.2.5"
 NEW = "192.0.2.6"

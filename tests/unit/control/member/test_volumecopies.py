@@ -5,15 +5,15 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from control.member.volumecopies import CLAIMS, LOST, SEARCHING, hold_claims, hold_of, narrowed, other_copy
-from control.store import rebase
-from control.store.interface import Cause, Put, Txn
 from steersman.errors import ApiError
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import HELD
 from steersman_common.volumes.lineage import PREDECESSORS
 from steersman_common.volumes.listing import Disks, join
 from steersman_common.wellknown import HOSTNAME
+from steersman_control.member.volumecopies import CLAIMS, LOST, SEARCHING, hold_claims, hold_of, narrowed, other_copy
+from steersman_control.store import rebase
+from steersman_control.store.interface import Cause, Put, Txn
 from tests.support.clusters import new_cluster
 
 NODES = [{"metadata": {"name": name}} for name in ("n1", "n2")]

@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.promql.confinement import confine
-from control.promql.literals import QueryError
+from steersman_control.promql.confinement import confine
+from steersman_control.promql.literals import QueryError
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,9 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from control.raft.core import Batch, Core, CoreConfig, ReadState, Role, StoredState
-from control.raft.messages import (
+from steersman.clock import SeededEntropy
+from steersman_control.raft.core import Batch, Core, CoreConfig, ReadState, Role, StoredState
+from steersman_control.raft.messages import (
     Append,
     AppendResponse,
     Entry,
@@ -25,7 +26,6 @@ from control.raft.messages import (
     VoteRequest,
     VoteResponse,
 )
-from steersman.clock import SeededEntropy
 
 NAMES = ("a", "b", "c", "d", "e")
 

@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from control.raft.files import File, MemoryFiles
-from control.raft.messages import InstallSnapshot, Message
-from control.raft.node import Entry, RaftConfig, RaftNode
-from control.raft.transport import Receiver
 from steersman.clock import SeededEntropy
+from steersman_control.raft.files import File, MemoryFiles
+from steersman_control.raft.messages import InstallSnapshot, Message
+from steersman_control.raft.node import Entry, RaftConfig, RaftNode
+from steersman_control.raft.transport import Receiver
 from tests.support.patience import PATIENCE_S
 from tests.support.played import PlayedThread
 from tests.unit.control.raft.conftest import LoopClock

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from control.raft.log import Log
-from control.raft.messages import Entry, EntryKind, Membership, SnapshotMeta, size
-from control.store.applied_state import AppliedState
-from control.store.interface import Put, Txn
+from steersman_control.raft.log import Log
+from steersman_control.raft.messages import Entry, EntryKind, Membership, SnapshotMeta, size
+from steersman_control.store.applied_state import AppliedState
+from steersman_control.store.interface import Put, Txn
 
 COUNT = 1_000
 FIELDS = json.dumps({f"field-{number}": number for number in range(600)}).encode()

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from control.raft import membership as changes
-from control.raft.core import Core, ReadState, Role
-from control.raft.interface import BusyError, MembershipError, NotLeaderError
-from control.raft.log import LostEntriesError
-from control.raft.messages import (
+from steersman_control.raft import membership as changes
+from steersman_control.raft.core import Core, ReadState, Role
+from steersman_control.raft.interface import BusyError, MembershipError, NotLeaderError
+from steersman_control.raft.log import LostEntriesError
+from steersman_control.raft.messages import (
     Append,
     AppendResponse,
     EntryKind,
@@ -21,8 +21,8 @@ from control.raft.messages import (
     VoteRequest,
     VoteResponse,
 )
-from control.raft.quorum import committed_index
-from control.raft.tracker import ProgressState
+from steersman_control.raft.quorum import committed_index
+from steersman_control.raft.tracker import ProgressState
 from tests.unit.control.raft.harness import Fabric, entries, membership, readdressed, stored
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from control.raft.disk_latency import MAX_TIMEOUT_FACTOR, DiskLatency
+from steersman_control.raft.disk_latency import MAX_TIMEOUT_FACTOR, DiskLatency
 
 
 def test_a_quick_disk_changes_nothing() -> None:

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from control.raft.interface import MembershipError
-from control.raft.node import RaftNode
+from steersman_control.raft.interface import MembershipError
+from steersman_control.raft.node import RaftNode
 from tests.support.played import PlayedThread
 from tests.unit.control.raft.nodes import RaftNodes
 
@@ -34,8 +34,8 @@ class HungThread(PlayedThread):
 
 @pytest.fixture
 async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[RaftNodes]:
-    monkeypatch.setattr("control.raft.node.PERIOD_S", 0.1)
-    monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.1)
+    monkeypatch.setattr("steersman_control.raft.node.PERIOD_S", 0.1)
+    monkeypatch.setattr("steersman_control.raft.node.RETRY_DISK_S", 0.1)
     nodes = RaftNodes()
     yield nodes
     for name in list(nodes.nodes):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from control.raft.files import OsFiles
+from steersman_control.raft.files import OsFiles
 
 
 def test_files_and_their_directory_are_synced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

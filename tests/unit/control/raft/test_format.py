@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.raft.files import MemoryFiles
-from control.raft.format import FORMAT, NAME, NewerFormatError, check_format, mark_format
-from control.raft.messages import Membership
-from control.raft.wal import Wal
+from steersman_control.raft.files import MemoryFiles
+from steersman_control.raft.format import FORMAT, NAME, NewerFormatError, check_format, mark_format
+from steersman_control.raft.messages import Membership
+from steersman_control.raft.wal import Wal
 
 
 def contents(disk):
@@ -43,7 +43,7 @@ def test_an_older_folder_is_opened_and_is_of_the_present_format_then(monkeypatch
     disk = begun()
     disk.remove(NAME)  # as the first versions left it
     assert check_format(disk) == 1
-    monkeypatch.setattr("control.raft.wal.FORMAT", 2)
-    monkeypatch.setattr("control.raft.wal.mark_format", lambda files: mark_format(files, 2))
+    monkeypatch.setattr("steersman_control.raft.wal.FORMAT", 2)
+    monkeypatch.setattr("steersman_control.raft.wal.mark_format", lambda files: mark_format(files, 2))
     Wal(disk, 1 << 12).open(Membership())
     assert check_format(disk, known=2) == 2

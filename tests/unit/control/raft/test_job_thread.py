@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from control.raft.job_thread import JobThread
+from steersman_control.raft.job_thread import JobThread
 
 
 async def test_jobs_are_done_in_order_in_a_thread_of_that_name() -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from prometheus_client import CollectorRegistry
 
-from control.raft.interface import MemberStatus, RaftStatus
-from control.raft.metrics import ClusterMetrics
+from steersman_control.raft.interface import MemberStatus, RaftStatus
+from steersman_control.raft.metrics import ClusterMetrics
 
 
 def test_a_member_reports_who_does_not_answer_it_and_whether_somebody_leads() -> None:

@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from control.raft.interface import BusyError, MembershipError, NotLeaderError
-from control.raft.node import LeaderState
+from steersman_control.raft.interface import BusyError, MembershipError, NotLeaderError
+from steersman_control.raft.node import LeaderState
 from tests.support.patience import PATIENCE_S
 from tests.unit.control.raft.nodes import Newest, RaftNodes, Tally
 
@@ -150,7 +150,7 @@ async def test_a_purge_leaves_nothing_of_the_past_on_the_disk_and_followers_that
 async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_when_there_is_room(
     cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
+    monkeypatch.setattr("steersman_control.raft.node.RETRY_DISK_S", 0.01)
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     name = leader.config.name
@@ -184,7 +184,7 @@ async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_
 async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
     cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
+    monkeypatch.setattr("steersman_control.raft.node.RETRY_DISK_S", 0.01)
     cluster.settings["segment_bytes"] = 1 << 17  # the leader learns of its followers' disks by the next tick or two
     await cluster.start("a", "b", "c")
     await cluster.leader()
@@ -228,7 +228,7 @@ async def test_a_log_that_fills_the_disk_makes_room_by_a_snapshot(
     cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The state stays small, however much is written: so a disk that is large enough for it is large enough forever."""
-    monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
+    monkeypatch.setattr("steersman_control.raft.node.RETRY_DISK_S", 0.01)
     cluster.machine = Newest
     await cluster.start("a", members="a")
     node = await cluster.leader()
@@ -269,7 +269,7 @@ class Sprawling(Tally):
 async def test_a_snapshot_that_does_not_fit_is_reported_so_that_the_state_can_shrink(
     cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
+    monkeypatch.setattr("steersman_control.raft.node.RETRY_DISK_S", 0.01)
     cluster.machine = Sprawling
     cluster.settings["snapshot_entries"] = 5
     await cluster.start("a", members="a")
@@ -281,7 +281,7 @@ async def test_a_snapshot_that_does_not_fit_is_reported_so_that_the_state_can_sh
 
 
 async def test_a_failed_fsync_never_acknowledges(cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
+    monkeypatch.setattr("steersman_control.raft.node.RETRY_DISK_S", 0.01)
     await cluster.start("a", members="a")
     node = await cluster.leader()
     await node.propose(b"kept")

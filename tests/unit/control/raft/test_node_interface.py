@@ -9,15 +9,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.raft.interface import LogDamagedError, MembershipError, NotLeaderError, RaftError, RaftStatus
-from control.raft.messages import Heartbeat, SnapshotMeta
-from control.raft.node import RaftNode
+from steersman_control.raft.interface import LogDamagedError, MembershipError, NotLeaderError, RaftError, RaftStatus
+from steersman_control.raft.messages import Heartbeat, SnapshotMeta
+from steersman_control.raft.node import RaftNode
 from tests.unit.control.raft.nodes import RaftNodes
 
 
 @pytest.fixture
 async def cluster(monkeypatch) -> AsyncIterator[RaftNodes]:
-    monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
+    monkeypatch.setattr("steersman_control.raft.node.RETRY_DISK_S", 0.01)
     made = RaftNodes()
     yield made
     for name in list(made.nodes):
@@ -252,7 +252,9 @@ async def test_a_disk_that_returns_damaged_keeps_the_member_halted(cluster, monk
     node = await alone(cluster)
     cluster.disks["a"].fail_sync = OSError(errno.EIO, "bad")
     await asyncio.gather(node.propose(b"x"), return_exceptions=True)
-    monkeypatch.setattr("control.raft.node.Wal.open", opening := Mock(side_effect=LogDamagedError("a frame is lost")))
+    monkeypatch.setattr(
+        "steersman_control.raft.node.Wal.open", opening := Mock(side_effect=LogDamagedError("a frame is lost"))
+    )
     cluster.disks["a"].fail_sync = None
     await asyncio.sleep(0.1)
     assert (node.status().role, opening.call_count) == ("stopped", 1)

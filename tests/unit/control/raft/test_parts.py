@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.raft import membership as changes
-from control.raft import messages as m
-from control.raft import wire
-from control.raft.interface import MembershipError
-from control.raft.messages import Entry, EntryKind, Membership
-from control.raft.quorum import VoteResult, committed_index, has_majority, vote_result
-from control.raft.tracker import Progress, ProgressState
+from steersman_control.raft import membership as changes
+from steersman_control.raft import messages as m
+from steersman_control.raft import wire
+from steersman_control.raft.interface import MembershipError
+from steersman_control.raft.messages import Entry, EntryKind, Membership
+from steersman_control.raft.quorum import VoteResult, committed_index, has_majority, vote_result
+from steersman_control.raft.tracker import Progress, ProgressState
 
 VOTERS = frozenset("abc")
 

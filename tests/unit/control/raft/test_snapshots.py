@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from control.raft.files import MemoryFiles
-from control.raft.interface import LogDamagedError
-from control.raft.messages import Membership, SnapshotMeta
-from control.raft.snapshots import SnapshotStore
+from steersman_control.raft.files import MemoryFiles
+from steersman_control.raft.interface import LogDamagedError
+from steersman_control.raft.messages import Membership, SnapshotMeta
+from steersman_control.raft.snapshots import SnapshotStore
 
 META = SnapshotMeta(7, 2, Membership(frozenset("abc"), frozenset("d"), {"a": "a:1"}, "test"))
 CHUNKS = [b"", b"one", bytes(300_000), b"end"]
@@ -99,7 +99,7 @@ def test_older_snapshots_and_useless_transfers_are_removed(disk: MemoryFiles) ->
 
 
 def test_a_snapshot_larger_than_one_write_is_whole(disk: MemoryFiles, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("control.raft.snapshots.WRITE_BYTES", 1)
+    monkeypatch.setattr("steersman_control.raft.snapshots.WRITE_BYTES", 1)
     store = SnapshotStore(disk)
     assert store.write(META, CHUNKS) == disk.open(NAME).size()
     assert list(store.chunks(META)) == CHUNKS

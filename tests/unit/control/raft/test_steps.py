@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from control.raft import core as raft
-from control.raft import membership as changes
-from control.raft.core import Core, CoreConfig, ReadState, Role, StoredState
-from control.raft.interface import BusyError, MembershipError, NotLeaderError
-from control.raft.log import Log
-from control.raft.messages import (
+from steersman_control.raft import core as raft
+from steersman_control.raft import membership as changes
+from steersman_control.raft.core import Core, CoreConfig, ReadState, Role, StoredState
+from steersman_control.raft.interface import BusyError, MembershipError, NotLeaderError
+from steersman_control.raft.log import Log
+from steersman_control.raft.messages import (
     Append,
     AppendResponse,
     Entry,
@@ -26,7 +26,7 @@ from control.raft.messages import (
     VoteResponse,
     size,
 )
-from control.raft.tracker import Progress, ProgressState
+from steersman_control.raft.tracker import Progress, ProgressState
 from tests.unit.control.raft.harness import Fabric, describe, entries, membership, stored
 
 

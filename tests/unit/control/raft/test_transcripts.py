@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from control.raft import membership as changes
+from steersman_control.raft import membership as changes
 from tests.unit.control.raft.harness import Fabric, stored
 
 FOLDER = Path(__file__).parent / "transcripts"

@@ -8,12 +8,12 @@ from unittest.mock import Mock
 import pytest
 from prometheus_client import CollectorRegistry
 
-from control.raft.barriers import ASK_AGAIN_TICKS, Barriers
-from control.raft.interface import BusyError
-from control.raft.messages import Entry
-from control.raft.metrics import RaftMetrics
-from control.raft.proposals import Proposals
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.raft.barriers import ASK_AGAIN_TICKS, Barriers
+from steersman_control.raft.interface import BusyError
+from steersman_control.raft.messages import Entry
+from steersman_control.raft.metrics import RaftMetrics
+from steersman_control.raft.proposals import Proposals
 
 
 @pytest.fixture

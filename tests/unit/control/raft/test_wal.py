@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.raft.core import Batch, StoredState
-from control.raft.files import MemoryFiles
-from control.raft.interface import LogDamagedError
-from control.raft.messages import Entry, HardState, InstallSnapshot, Membership, SnapshotMeta
-from control.raft.wal import ALIGN, HEADER, MAGIC, RESERVE, ZERO_AHEAD_BYTES, Wal
+from steersman_control.raft.core import Batch, StoredState
+from steersman_control.raft.files import MemoryFiles
+from steersman_control.raft.interface import LogDamagedError
+from steersman_control.raft.messages import Entry, HardState, InstallSnapshot, Membership, SnapshotMeta
+from steersman_control.raft.wal import ALIGN, HEADER, MAGIC, RESERVE, ZERO_AHEAD_BYTES, Wal
 
 FIRST = Membership(frozenset("abc"), frozenset(), {"a": "a:1"}, "test")
 SEGMENT = 1024

@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.registry import REGISTRY, STRICT, Context, Resource, prepare_create
 from steersman.document import Document
+from steersman_control.registry import REGISTRY, STRICT, Context, Resource, prepare_create
 
 NOW = dt.datetime(2026, 3, 1, 12, 0, tzinfo=dt.UTC)
 

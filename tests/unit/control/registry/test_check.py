@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from control.registry import REGISTRY, structure
-from control.registry.schemas import BUSY_DOCUMENTS, BUSY_PERIOD_S, Check, compile_check
+from steersman_control.registry import REGISTRY, structure
+from steersman_control.registry.schemas import BUSY_DOCUMENTS, BUSY_PERIOD_S, Check, compile_check
 
 SECRET = REGISTRY.find(kind="Secret").schema
 QUOTA = REGISTRY.find(kind="ResourceQuota").schema

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from control.registry import prepare_create, prepare_update
 from steersman.errors import ApiError
+from steersman_control.registry import prepare_create, prepare_update
 from tests.unit.control.registry.manifests import manifest, put
 
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.registry import IGNORE, STRICT, WARN, codec
 from steersman.errors import ApiError
+from steersman_control.registry import IGNORE, STRICT, WARN, codec
 
 documents = st.recursive(
     st.none() | st.booleans() | st.integers(-(1 << 60), 1 << 60) | st.text(max_size=8),

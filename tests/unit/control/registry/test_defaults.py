@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 import yaml
 
-from control.admission import Config, Request, View, admit
-from control.registry import prepare_create
-from control.registry.kinds.pods.defaults import pull_policy
+from steersman_control.admission import Config, Request, View, admit
+from steersman_control.registry import prepare_create
+from steersman_control.registry.kinds.pods.defaults import pull_policy
 from tests.support.objects import pod
 
 # Each entry: a manifest, and what `kubectl create -o yaml` showed of it on Kubernetes 1.36 (up to the status, which

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from control.registry import REGISTRY, prepare_update
-from control.registry.emptiness import Emptiness
+from steersman_control.registry import REGISTRY, prepare_update
+from steersman_control.registry.emptiness import Emptiness
 
 
 def container(document: dict[str, Any]) -> dict[str, Any]:
@@ -44,7 +44,7 @@ def test_what_nobody_said_is_written_where_go_writes_it(client: Any) -> None:
 
 def test_every_field_is_known_by_a_name_that_still_exists() -> None:
     """The tables of `emptiness` name fields: a misspelt one would go unnoticed."""
-    from control.registry import emptiness
+    from steersman_control.registry import emptiness
 
     names: set[str] = set()
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import REGISTRY, WARN, Resource
-from control.registry.schemas import Schema
 from steersman.errors import ApiError
+from steersman_control.registry import REGISTRY, WARN, Resource
+from steersman_control.registry.schemas import Schema
 
 DEPTH = 4
 GIVEN = ("apiVersion", "kind", "metadata", "status")

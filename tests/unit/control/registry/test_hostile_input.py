@@ -12,7 +12,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from control.registry import (
+from steersman.errors import ApiError
+from steersman_control.registry import (
     REGISTRY,
     WARN,
     Context,
@@ -24,9 +25,8 @@ from control.registry import (
     table,
     three_way_apply,
 )
-from control.registry.schemas import compile_check
-from control.registry.structure import pruned
-from steersman.errors import ApiError
+from steersman_control.registry.schemas import compile_check
+from steersman_control.registry.structure import pruned
 
 NOW = dt.datetime(2026, 3, 1, tzinfo=dt.UTC)
 CONTEXT = Context(NOW, "uid-1", "abcde")

@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import REGISTRY, prepare_create, prepare_update
-from control.registry.schemas import compile_check
 from steersman.errors import ApiError
+from steersman_control.registry import REGISTRY, prepare_create, prepare_update
+from steersman_control.registry.schemas import compile_check
 from tests.unit.control.registry.manifests import BODIES, ONCE_SPEC, manifest, put
 
 

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from control import cron
-from control.registry import REGISTRY
-from control.registry.custom import jsonpath
-from control.registry.custom.kinds import kinds_of
-from control.registry.fielderrors import ErrorList
 from steersman import quantity, selectors
+from steersman_control import cron
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.custom import jsonpath
+from steersman_control.registry.custom.kinds import kinds_of
+from steersman_control.registry.fielderrors import ErrorList
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import IGNORE, JSON, MERGE, STRATEGIC, apply_patch, prepare_update, three_way_apply
 from steersman.errors import ApiError
 from steersman_common.changes import LAST_APPLIED
+from steersman_control.registry import IGNORE, JSON, MERGE, STRATEGIC, apply_patch, prepare_update, three_way_apply
 
 
 def patched(client: Any, current: Any, patch: Any, patch_type: str = STRATEGIC) -> Any:

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.registry.patches import json_patch
 from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError
+from steersman_control.registry.patches import json_patch
 
 # RFC 7386, appendix A.
 MERGES = [

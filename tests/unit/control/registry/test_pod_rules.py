@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from control.registry import prepare_create, prepare_update
 from steersman.errors import ApiError
+from steersman_control.registry import prepare_create, prepare_update
 
 
 def causes(error: ApiError) -> set[tuple[str, str]]:

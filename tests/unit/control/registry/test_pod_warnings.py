@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.registry import prepare_create, prepare_update
+from steersman_control.registry import prepare_create, prepare_update
 
 MAIN: dict[str, Any] = {"name": "main", "image": "nginx:1.27"}
 

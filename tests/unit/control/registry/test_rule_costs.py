@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from control.registry.custom.costs import check_costs
-from control.registry.custom.rules import compile_rules
-from control.registry.custom.schema import StructuralSchema
-from control.registry.fielderrors import ErrorList
+from steersman_control.registry.custom.costs import check_costs
+from steersman_control.registry.custom.rules import compile_rules
+from steersman_control.registry.custom.schema import StructuralSchema
+from steersman_control.registry.fielderrors import ErrorList
 
 STRINGS = {"type": "array", "items": {"type": "string"}}
 NUMBERS = {"type": "array", "maxItems": 725, "items": {"type": "integer"}}

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from control.api.rest.serialized import SerializedObjects
-from control.registry import IGNORE, JSON, REGISTRY, apply_patch
-from control.registry.kinds.events import EVENTS
+from steersman_control.api.rest.serialized import SerializedObjects
+from steersman_control.registry import IGNORE, JSON, REGISTRY, apply_patch
+from steersman_control.registry.kinds.events import EVENTS
 from tests.differential.serialization.skeletons import RECORDED, added_by_steersman, differing_fields, skeletons
 
 STORED_KINDS = [resource for resource in REGISTRY.resources if not resource.virtual and not resource.is_custom]

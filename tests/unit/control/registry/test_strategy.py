@@ -9,7 +9,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import (
+from steersman.errors import ApiError
+from steersman_common.pods.resources import from_spec, qos_class
+from steersman_control.registry import (
     REGISTRY,
     Context,
     bind,
@@ -21,8 +23,6 @@ from control.registry import (
     should_delete_during_update,
     to_scale,
 )
-from steersman.errors import ApiError
-from steersman_common.pods.resources import from_spec, qos_class
 
 PODS = REGISTRY.find(kind="Pod")
 

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import IGNORE, REGISTRY, STRICT, WARN
-from control.registry.schemas import published
 from steersman.errors import ApiError
+from steersman_control.registry import IGNORE, REGISTRY, STRICT, WARN
+from steersman_control.registry.schemas import published
 
 
 def test_unknown_fields_are_refused_warned_about_or_ignored(client: Any, pod: Any) -> None:

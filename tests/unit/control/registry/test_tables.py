@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import REGISTRY, fields, table
 from steersman.errors import ApiError
 from steersman_common.text.durations import human_duration
+from steersman_control.registry import REGISTRY, fields, table
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import itertools
 from unittest.mock import Mock
 
-from control.scheduler.service import Scheduler, VolumeCaches
-from control.scheduler.siblings import cached_lookup
-from control.views.kinds import Pod
 from steersman import ApiError
 from steersman.types import Namespace, Node, storage
 from steersman.types.policy import PodDisruptionBudget
+from steersman_control.scheduler.service import Scheduler, VolumeCaches
+from steersman_control.scheduler.siblings import cached_lookup
+from steersman_control.views.kinds import Pod
 from tests.support.caches import Caches, fill
 from tests.support.objects import pod
 from tests.unit.control.api.conftest import ApiUnderTest

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from control.scheduler.decide import Decision, FilterCache, Profile, place
-from control.scheduler.nodes import NodeTable
-from control.scheduler.pod import PodInfo, pod_info
-from control.scheduler.siblings import SiblingLookup
-from control.views.kinds import Pod
 from steersman.types import Node, Service
+from steersman_control.scheduler.decide import Decision, FilterCache, Profile, place
+from steersman_control.scheduler.nodes import NodeTable
+from steersman_control.scheduler.pod import PodInfo, pod_info
+from steersman_control.scheduler.siblings import SiblingLookup
+from steersman_control.views.kinds import Pod
 from tests.support.objects import stored_pod
 
 

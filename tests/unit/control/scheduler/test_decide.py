@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.scheduler.decide import FilterCache, Profile, place
-from control.scheduler.nodes import NodeTable
-from control.scheduler.pod import pod_info, pod_requests
-from control.scheduler.scores import inter_pod_affinity
-from control.views.kinds import Pod
 from steersman.types import Namespace, Node
+from steersman_control.scheduler.decide import FilterCache, Profile, place
+from steersman_control.scheduler.nodes import NodeTable
+from steersman_control.scheduler.pod import pod_info, pod_requests
+from steersman_control.scheduler.scores import inter_pod_affinity
+from steersman_control.views.kinds import Pod
 from tests.unit.control.scheduler.conftest import schedule, service_of
 
 ZONE = "topology.kubernetes.io/zone"

@@ -7,8 +7,6 @@ from typing import Any
 
 import pytest
 
-from control.scheduler.filters import node_volume_limits, volume_binding
-from control.scheduler.volumes import VolumeLookup
 from steersman.types import Node
 from steersman.types.storage import (
     CSIDriver,
@@ -20,6 +18,8 @@ from steersman.types.storage import (
     VolumeAttachment,
 )
 from steersman_common.volumes import failover
+from steersman_control.scheduler.filters import node_volume_limits, volume_binding
+from steersman_control.scheduler.volumes import VolumeLookup
 
 
 def claim(name: str, volume: str = "") -> PersistentVolumeClaim:

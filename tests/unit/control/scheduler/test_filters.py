@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.scheduler import filters
-from control.scheduler.decide import FilterCache, Profile, place
-from control.scheduler.explain import explain
+from steersman_control.scheduler import filters
+from steersman_control.scheduler.decide import FilterCache, Profile, place
+from steersman_control.scheduler.explain import explain
 
 ZONE = "topology.kubernetes.io/zone"
 

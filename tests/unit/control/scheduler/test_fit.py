@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from control.scheduler.decide import Profile
-from control.scheduler.fit import nodes_for
+from steersman_control.scheduler.decide import Profile
+from steersman_control.scheduler.fit import nodes_for
 
 APART = {
     "podAntiAffinity": {

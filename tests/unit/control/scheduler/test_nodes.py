@@ -2,8 +2,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.scheduler.pod import PodSelection
 from steersman.selectors import parse
+from steersman_control.scheduler.pod import PodSelection
 
 
 def test_a_confirmed_assumption_changes_nothing(table: Any, node: Any, pod: Any) -> None:

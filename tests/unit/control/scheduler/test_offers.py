@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from control.scheduler.offers import Offers
-from control.views.kinds import Pod
+from steersman_control.scheduler.offers import Offers
+from steersman_control.views.kinds import Pod
 from tests.support.caches import Caches
 from tests.support.objects import stored_pod
 from tests.unit.control.scheduler.conftest import make_node as node

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.views.kinds import ReplicaSet, ReplicationController, StatefulSet
 from steersman.types import Node, Service
 from steersman.types.storage import CSINode, PersistentVolume, StorageClass
+from steersman_control.views.kinds import ReplicaSet, ReplicationController, StatefulSet
 from tests.unit.control.scheduler.cluster import CLAIM, Cluster
 from tests.unit.control.scheduler.conftest import make_node as node
 

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from control.scheduler.decide import FilterCache, Profile
-from control.scheduler.nodes import NodeTable
-from control.scheduler.nominations import place_or_preempt
-from control.scheduler.pod import PodInfo
-from control.scheduler.preempt import preempt, violating_budgets
 from steersman.types.policy import PodDisruptionBudget
+from steersman_control.scheduler.decide import FilterCache, Profile
+from steersman_control.scheduler.nodes import NodeTable
+from steersman_control.scheduler.nominations import place_or_preempt
+from steersman_control.scheduler.pod import PodInfo
+from steersman_control.scheduler.preempt import preempt, violating_budgets
 
 ZONE = "topology.kubernetes.io/zone"
 

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from control.scheduler import filters
-from control.scheduler.plugin import ClusterEvent
-from control.scheduler.queue import UNSCHEDULABLE_MAX_S, SchedulingQueue
 from steersman.clock import ManualClock
+from steersman_control.scheduler import filters
+from steersman_control.scheduler.plugin import ClusterEvent
+from steersman_control.scheduler.queue import UNSCHEDULABLE_MAX_S, SchedulingQueue
 
 
 @pytest.fixture

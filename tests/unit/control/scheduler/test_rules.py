@@ -4,18 +4,18 @@ import datetime as dt
 
 import pytest
 
-from control.scheduler import filters, preempt
-from control.scheduler import nodes as node_table
-from control.scheduler.decide import FilterCache, Profile, passing, place
-from control.scheduler.explain import explain
-from control.scheduler.plugin import ClusterEvent
-from control.scheduler.pod import PodSelection
-from control.scheduler.queue import SchedulingQueue
-from control.scheduler.taints import eviction_time
 from steersman.clock import ManualClock
 from steersman.selectors import parse
 from steersman.types.core import NodeSelector, Taint, Toleration
 from steersman_common.pods.nodeselector import selects
+from steersman_control.scheduler import filters, preempt
+from steersman_control.scheduler import nodes as node_table
+from steersman_control.scheduler.decide import FilterCache, Profile, passing, place
+from steersman_control.scheduler.explain import explain
+from steersman_control.scheduler.plugin import ClusterEvent
+from steersman_control.scheduler.pod import PodSelection
+from steersman_control.scheduler.queue import SchedulingQueue
+from steersman_control.scheduler.taints import eviction_time
 from tests.unit.control.scheduler.conftest import make_node as node
 from tests.unit.control.scheduler.conftest import make_pod as pod
 
@@ -218,7 +218,7 @@ def test_a_grown_table_keeps_each_nodes_state(table):
 
 
 def test_counts_are_right_after_their_cache_has_dropped_them(table, monkeypatch):
-    monkeypatch.setattr("control.scheduler.counts.COUNTERS_MAX", 1)
+    monkeypatch.setattr("steersman_control.scheduler.counts.COUNTERS_MAX", 1)
     nodes, web = table(node("a")), PodSelection(parse("app=web"), frozenset(["default"]))
     for number, group in enumerate((web, PodSelection(parse("app"), web.namespaces), web, web), 1):
         nodes.place(pod(f"p{number}", labels=WEB), "a")

@@ -4,10 +4,11 @@ import math
 
 import pytest
 
-from control.scheduler.decide import FilterCache, Profile, place, rate
-from control.scheduler.extender import Opinion, Opinions
-from control.scheduler.plugin import Score
-from control.scheduler.scores import (
+from steersman.types.core import ContainerImage
+from steersman_control.scheduler.decide import FilterCache, Profile, place, rate
+from steersman_control.scheduler.extender import Opinion, Opinions
+from steersman_control.scheduler.plugin import Score
+from steersman_control.scheduler.scores import (
     balanced_allocation,
     image_locality,
     inter_pod_affinity,
@@ -16,7 +17,6 @@ from control.scheduler.scores import (
     pod_topology_spread,
     taint_toleration,
 )
-from steersman.types.core import ContainerImage
 from tests.unit.control.scheduler.conftest import make_node as node
 from tests.unit.control.scheduler.conftest import make_pod as pod
 from tests.unit.control.scheduler.conftest import service_of

@@ -8,13 +8,13 @@ from unittest.mock import Mock
 import pytest
 from prometheus_client import REGISTRY
 
-from control.scheduler import service
-from control.views.kinds import Pod
 from steersman._reconciliation.events import reference
 from steersman.clock import rfc3339
 from steersman.types import Namespace, storage
 from steersman.types.policy import PodDisruptionBudget
 from steersman_common.volumes.local import SELECTED_NODE
+from steersman_control.scheduler import service
+from steersman_control.views.kinds import Pod
 from tests.support.objects import pod
 from tests.support.patience import until
 from tests.unit.control.scheduler.cluster import CLAIM, OTHER_STORAGE, Cluster

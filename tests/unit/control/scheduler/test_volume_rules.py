@@ -2,13 +2,13 @@
 
 import pytest
 
-from control.scheduler.decide import FilterCache, Profile, passing, place
-from control.scheduler.explain import explain
-from control.scheduler.service import VolumeCaches
-from control.scheduler.volumes import unfit
 from steersman.types import storage
 from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.volumes.local import PROVISIONER
+from steersman_control.scheduler.decide import FilterCache, Profile, passing, place
+from steersman_control.scheduler.explain import explain
+from steersman_control.scheduler.service import VolumeCaches
+from steersman_control.scheduler.volumes import unfit
 from tests.support.caches import Caches
 from tests.unit.control.scheduler.conftest import make_node as node
 from tests.unit.control.scheduler.conftest import make_pod

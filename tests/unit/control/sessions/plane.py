@@ -10,23 +10,6 @@ from typing import Any
 
 import msgspec
 
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca.identity import member
-from control.registry import REGISTRY
-from control.sessions.coordinator import Coordinator
-from control.sessions.feed import Feeds
-from control.sessions.heartbeats import Heartbeats
-from control.sessions.lease import NodeLease
-from control.sessions.nodefeed import Feed
-from control.sessions.registration import ensure_node
-from control.sessions.reports import StatusWriter
-from control.sessions.returns import Returns
-from control.sessions.sessions import Sessions
-from control.sessions.settings import SessionSettings
-from control.store.local import LocalStore
 from steersman._reconciliation.events import EventRecorder
 from steersman.client import AsyncClient
 from steersman.clock import Clock, ManualClock, SeededEntropy
@@ -34,6 +17,23 @@ from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman.version import VERSION
+from steersman_control.api.context import ApiContext
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.identity import member
+from steersman_control.registry import REGISTRY
+from steersman_control.sessions.coordinator import Coordinator
+from steersman_control.sessions.feed import Feeds
+from steersman_control.sessions.heartbeats import Heartbeats
+from steersman_control.sessions.lease import NodeLease
+from steersman_control.sessions.nodefeed import Feed
+from steersman_control.sessions.registration import ensure_node
+from steersman_control.sessions.reports import StatusWriter
+from steersman_control.sessions.returns import Returns
+from steersman_control.sessions.sessions import Sessions
+from steersman_control.sessions.settings import SessionSettings
+from steersman_control.store.local import LocalStore
 from tests.support.patience import PATIENCE_S
 
 

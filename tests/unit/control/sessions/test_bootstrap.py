@@ -8,20 +8,20 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.ca.certificates import NODE_LIFE, USER_LIFE, CertificateAuthority
-from control.ca.files import PkiFolder
-from control.ca.identity import holder_of
-from control.ca.node_keys import NodeKeys
-from control.ca.tokens import JoinTokens
-from control.ca.users import UserRecords
-from control.ingress.acme.orders import new_key
-from control.sessions.bootstrap import Bootstrap
-from control.sessions.heartbeats import Heartbeats
-from control.sessions.sessions import Sessions
-from node.controlplane.credentials import certificate_request
 from steersman.clock import SeededEntropy
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2 as pb
+from steersman_control.ca.certificates import NODE_LIFE, USER_LIFE, CertificateAuthority
+from steersman_control.ca.files import PkiFolder
+from steersman_control.ca.identity import holder_of
+from steersman_control.ca.node_keys import NodeKeys
+from steersman_control.ca.tokens import JoinTokens
+from steersman_control.ca.users import UserRecords
+from steersman_control.ingress.acme.orders import new_key
+from steersman_control.sessions.bootstrap import Bootstrap
+from steersman_control.sessions.heartbeats import Heartbeats
+from steersman_control.sessions.sessions import Sessions
+from steersman_node.controlplane.credentials import certificate_request
 from tests.unit.control.sessions.plane import Plane, running_plane
 
 CONTEXT = Mock(peer=lambda: "ipv4:198.51.100.7:40000")

@@ -4,7 +4,7 @@ import asyncio
 
 import uvloop
 
-from control.sessions.earliest_timer import EarliestTimer
+from steersman_control.sessions.earliest_timer import EarliestTimer
 
 
 def test_the_soonest_time_counts_also_when_that_is_now() -> None:

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from control.sessions.expansions import claim_status
 from steersman.v1.node_pb2 import ClaimExpansion, GrownClaim
+from steersman_control.sessions.expansions import claim_status
 
 NOW = "2026-01-01T00:00:00Z"
 WAITING = {"type": "FileSystemResizePending", "status": "True"}

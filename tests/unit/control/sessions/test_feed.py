@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 import msgspec
 import pytest
 
-from control.store.encryption import DecryptionError
 from steersman.types import Pod
+from steersman_control.store.encryption import DecryptionError
 from tests.support.patience import PATIENCE_S
 from tests.unit.control.sessions.plane import Plane, drain, observed, running_plane
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from control.sessions.heartbeats import Heartbeats
 from steersman.clock import ManualClock
+from steersman_control.sessions.heartbeats import Heartbeats
 
 
 def test_heartbeats_record_when_each_node_was_heard_from() -> None:

@@ -1,7 +1,7 @@
 from collections import Counter
 
-from control.sessions.imagetracker import MAX_SOURCES, REFERRAL_BURST, REFERRAL_PERIOD_S, ImageTracker
 from steersman.v1.node_pb2 import ImageOffer, ImageQuery
+from steersman_control.sessions.imagetracker import MAX_SOURCES, REFERRAL_BURST, REFERRAL_PERIOD_S, ImageTracker
 
 
 def find(tracker, node, *avoid, port=10250, now=0.0):

@@ -9,21 +9,21 @@ from types import SimpleNamespace
 import grpc.aio
 import pytest
 
-from control.sessions import coordinator as coordinator_module
-from control.sessions import relay_pb2_grpc
-from control.sessions import sessions as sessions_module
-from control.sessions.feed import Feeds
-from control.sessions.heartbeats import Heartbeats
-from control.sessions.published import document
-from control.sessions.relay import proxies
-from control.sessions.relay.client import RelayClient
-from control.sessions.relay.server import Relays
-from control.sessions.sessions import Session, Sessions
-from control.transport.rpc import ReferralError
 from steersman.errors import ApiError
 from steersman.types import ObjectMeta, Pod
 from steersman.types.proxy import ProxyHost
 from steersman.v1 import node_pb2
+from steersman_control.sessions import coordinator as coordinator_module
+from steersman_control.sessions import relay_pb2_grpc
+from steersman_control.sessions import sessions as sessions_module
+from steersman_control.sessions.feed import Feeds
+from steersman_control.sessions.heartbeats import Heartbeats
+from steersman_control.sessions.published import document
+from steersman_control.sessions.relay import proxies
+from steersman_control.sessions.relay.client import RelayClient
+from steersman_control.sessions.relay.server import Relays
+from steersman_control.sessions.sessions import Session, Sessions
+from steersman_control.transport.rpc import ReferralError
 from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.sessions.plane import Agent, Plane, coordinator, observed, running_plane, sessions
 

@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from control.sessions import lease
-from control.sessions.coordinator import Coordinator
-from control.sessions.lease import NodeLease, lease_for
-from control.store.interface import StoreFullError
+from steersman_control.sessions import lease
+from steersman_control.sessions.coordinator import Coordinator
+from steersman_control.sessions.lease import NodeLease, lease_for
+from steersman_control.store.interface import StoreFullError
 from tests.unit.control.sessions.plane import Agent, Plane, coordinator, running_plane, sessions
 
 

@@ -6,12 +6,12 @@ import asyncio
 
 import pytest
 
-from control.controllers.storage.trash import Disposal, _trashed_volume
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
 from steersman.v1.node_pb2 import TrashErasure
 from steersman_common.volumes.builder import Settings, build_volume, request_of
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_control.controllers.storage.trash import Disposal, _trashed_volume
 from tests.sim.controllers.volumes import claim
 from tests.unit.control.sessions.plane import running_plane
 

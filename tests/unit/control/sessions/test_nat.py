@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.sessions.joinaddresses import external_members, sample
 from steersman.types import Node
 from steersman_common.network.nat import Addresses, observed_address
+from steersman_control.sessions.joinaddresses import external_members, sample
 from tests.unit.control.sessions.plane import running_plane
 
 MEMBER, OTHER = "10.0.0.11:7443", "203.0.113.11:7443"

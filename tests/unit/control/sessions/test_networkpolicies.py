@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
-from control.sessions.networkpolicies import Mark, PolicyScope
+from steersman_control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
+from steersman_control.sessions.networkpolicies import Mark, PolicyScope
 from tests.support.objects import pod
 
 NODES = ("node-1", "node-2")

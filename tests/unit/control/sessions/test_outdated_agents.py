@@ -7,12 +7,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.sessions import relay_pb2
-from control.sessions.identity import ClusterIdentity
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 from steersman.version import VERSION
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
+from steersman_control.sessions import relay_pb2
+from steersman_control.sessions.identity import ClusterIdentity
 from tests.unit.control.sessions.plane import Agent, Plane, coordinator, running_plane, sessions
 
 

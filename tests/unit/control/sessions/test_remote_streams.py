@@ -5,11 +5,11 @@ import asyncio
 import grpc.aio
 import pytest
 
-from control.sessions import remotestreams
-from control.sessions.remotestreams import RemoteDuplex
-from control.sessions.streams import Frame
 from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
+from steersman_control.sessions import remotestreams
+from steersman_control.sessions.remotestreams import RemoteDuplex
+from steersman_control.sessions.streams import Frame
 from tests.support.patience import until
 
 

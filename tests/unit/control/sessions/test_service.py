@@ -8,16 +8,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.sessions.heartbeats import Heartbeats
-from control.sessions.service import SessionService
-from control.sessions.sessions import Session
-from control.sessions.settings import SessionSettings
-from control.sessions.streams import Bridges, Frame, Target, follower_of, target_of
 from steersman.clock import SeededEntropy
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import streams_pb2
 from steersman.v1.node_pb2 import Hello
+from steersman_control.sessions.heartbeats import Heartbeats
+from steersman_control.sessions.service import SessionService
+from steersman_control.sessions.sessions import Session
+from steersman_control.sessions.settings import SessionSettings
+from steersman_control.sessions.streams import Bridges, Frame, Target, follower_of, target_of
 from tests.unit.control.sessions.plane import Plane, coordinator, running_plane
 
 
@@ -97,7 +97,7 @@ async def test_a_stream_waits_for_the_session_of_a_node_unless_that_is_lost(plan
 
 
 async def test_a_stream_that_is_not_open_yet_fails_when_the_session_of_its_node_ends(monkeypatch) -> None:
-    monkeypatch.setattr("control.sessions.streams.LATE_OPEN_S", 0)
+    monkeypatch.setattr("steersman_control.sessions.streams.LATE_OPEN_S", 0)
     session = Session(Hello(node_name="node-1"))
     bridges = Bridges(lambda _: session, SeededEntropy(1))
     asyncio.get_running_loop().call_soon(session.close)

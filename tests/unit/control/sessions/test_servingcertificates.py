@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.sessions.servingcertificates import serving_names
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_common.wellknown import CONTROL_PLANE_LABEL
+from steersman_control.sessions.servingcertificates import serving_names
 
 API_NAMES = {"10.0.0.11", "10.96.0.1", "control-1", "kubernetes", "api.example.com"}
 

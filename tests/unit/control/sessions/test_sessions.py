@@ -10,11 +10,11 @@ import grpc.aio
 import msgspec
 import pytest
 
-from control.sessions.sessions import Sessions, hello_of
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import node_pb2
+from steersman_control.sessions.sessions import Sessions, hello_of
 from tests.unit.control.sessions.plane import Agent, Plane, coordinator, running_plane, sessions
 
 

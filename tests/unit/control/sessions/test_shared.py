@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from control.sessions.documents import NamespaceDocument, ServiceDocument
-from control.sessions.shared import SharedState
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.sessions.documents import NamespaceDocument, ServiceDocument
+from steersman_control.sessions.shared import SharedState
 from tests.unit.control.sessions.plane import unpacked
 
 RANKS = {"Namespace": 0, "Service": 1}

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from control.sessions.storage import node_metadata
 from steersman.cache import Cache
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import node_pb2
 from steersman.v1.objects_pb2 import WatchEvent
+from steersman_control.sessions.storage import node_metadata
 from tests.unit.control.sessions.plane import Agent, Plane, drain, sessions
 
 STORAGE = "storage.k8s.io/v1"

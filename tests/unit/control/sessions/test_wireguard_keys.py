@@ -5,20 +5,20 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.sessions.documents import NodeDocument
-from control.sessions.reports import node_status_request
-from net.diagnosis import Problem, has_own_fault
-from net.encryption.keeper import EncryptionStatus
-from net.paths import Loss
-from node.settings.pressure import PressureSettings
-from node.settings.registration import Registration
-from node.status.nodestatus import HostFacts, NodeStatus
 from steersman.clock import ManualClock
 from steersman.types import Node
 from steersman_common.network.nodebalancer import PortsInUse
 from steersman_common.network.podencryption import CONDITION, PodTrafficEncrypted, PublicKeys, published_keys
 from steersman_common.nodes.conditionfields import ANNOTATION, PodNetworkProblem, annotation
 from steersman_common.wellknown import CACHE_TTL
+from steersman_control.sessions.documents import NodeDocument
+from steersman_control.sessions.reports import node_status_request
+from steersman_net.diagnosis import Problem, has_own_fault
+from steersman_net.encryption.keeper import EncryptionStatus
+from steersman_net.paths import Loss
+from steersman_node.settings.pressure import PressureSettings
+from steersman_node.settings.registration import Registration
+from steersman_node.status.nodestatus import HostFacts, NodeStatus
 from tests.unit.control.sessions.plane import running_plane
 
 KEYS = PublicKeys(4, ("A" * 43 + "=", "B" * 42 + "A="))

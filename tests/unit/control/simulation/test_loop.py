@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from control.simulation.loop import SimulatedLoop
 from steersman.clock import ManualClock
+from steersman_control.simulation.loop import SimulatedLoop
 
 
 def test_an_hour_passes_at_once_and_in_order() -> None:

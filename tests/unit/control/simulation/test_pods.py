@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.simulation.pods.host import Behavior, Host
-from control.simulation.pods.pod import SimulatedPod
 from steersman.clock import ManualClock
 from steersman.types.core import Container, ContainerStatus, Pod, PodStatus
+from steersman_control.simulation.pods.host import Behavior, Host
+from steersman_control.simulation.pods.pod import SimulatedPod
 
 SIDECAR = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}
 INIT = {"name": "setup", "image": "setup"}

@@ -7,9 +7,9 @@ import pytest
 
 SCRIPT = """
 import datetime, resource, sys
-from control.api.simulations import Start
-from control.ca.identity import Caller
-from control.simulation.process import _limit
+from steersman_control.api.simulations import Start
+from steersman_control.ca.identity import Caller
+from steersman_control.simulation.process import _limit
 
 limit, value = getattr(resource, sys.argv[1]), int(sys.argv[2])
 resource.setrlimit(limit, (value, value))

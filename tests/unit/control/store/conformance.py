@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from control.store.interface import (
+from steersman_control.store.interface import (
     Cause,
     Check,
     Committed,

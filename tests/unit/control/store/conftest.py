@@ -2,12 +2,12 @@
 
 import pytest
 
-from control.raft.core import Batch
-from control.raft.files import OsFiles
-from control.raft.messages import Entry, EntryKind, HardState, Membership
-from control.raft.wal import Wal
-from control.store import commands
-from control.store.interface import Cause, Put, Txn
+from steersman_control.raft.core import Batch
+from steersman_control.raft.files import OsFiles
+from steersman_control.raft.messages import Entry, EntryKind, HardState, Membership
+from steersman_control.raft.wal import Wal
+from steersman_control.store import commands
+from steersman_control.store.interface import Cause, Put, Txn
 
 THREE = Membership(frozenset("abc"), frozenset(), {name: f"{name}:1" for name in "abc"}, "old")
 
@@ -37,6 +37,6 @@ def log(tmp_path):
 def tiny_blocks():
     """Compress the log and the history after every few writes, although the tests' values are small."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("control.raft.log.BLOCK_BYTES", 200)
-        patch.setattr("control.store.mvcc.BLOCK_BYTES", 800)
+        patch.setattr("steersman_control.raft.log.BLOCK_BYTES", 200)
+        patch.setattr("steersman_control.store.mvcc.BLOCK_BYTES", 800)
         yield

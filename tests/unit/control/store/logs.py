@@ -3,10 +3,10 @@
 import asyncio
 from collections.abc import AsyncIterator
 
-from control.raft.interface import LeaderState, NotLeaderError, RaftStatus
-from control.raft.messages import Entry, EntryKind
-from control.store.embedded import EmbeddedStore
 from steersman.clock import ManualClock
+from steersman_control.raft.interface import LeaderState, NotLeaderError, RaftStatus
+from steersman_control.raft.messages import Entry, EntryKind
+from steersman_control.store.embedded import EmbeddedStore
 
 
 class SharedLog:

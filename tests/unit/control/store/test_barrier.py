@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from control.store.barrier import Barrier
+from steersman_control.store.barrier import Barrier
 
 
 async def settle() -> None:

@@ -2,9 +2,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.store import commands
-from control.store.commands import Command, CommandError
-from control.store.interface import Cause, Check, Delete, Put, Txn
+from steersman_control.store import commands
+from steersman_control.store.commands import Command, CommandError
+from steersman_control.store.interface import Cause, Check, Delete, Put, Txn
 
 keys = st.text(max_size=10)
 blobs = st.binary(max_size=20)

@@ -5,10 +5,18 @@ import asyncio
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
-from control.raft.interface import BusyError, NotLeaderError
-from control.store import group_commit
-from control.store.embedded import EmbeddedStore
-from control.store.interface import Committed, Delete, NoLeaderError, OverloadedError, Put, StoreFullError, Txn
+from steersman_control.raft.interface import BusyError, NotLeaderError
+from steersman_control.store import group_commit
+from steersman_control.store.embedded import EmbeddedStore
+from steersman_control.store.interface import (
+    Committed,
+    Delete,
+    NoLeaderError,
+    OverloadedError,
+    Put,
+    StoreFullError,
+    Txn,
+)
 from tests.unit.control.store.conformance import StoreConformance
 from tests.unit.control.store.logs import SharedLog, opened
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from control.store import commands
-from control.store.encryption import DecryptionError, EncryptionKey, ValueCipher, is_encrypted, prefixes_of
-from control.store.interface import Delete, Put, Txn
-from control.store.mvcc import Budget, Mvcc
 from steersman.clock import SeededEntropy
+from steersman_control.store import commands
+from steersman_control.store.encryption import DecryptionError, EncryptionKey, ValueCipher, is_encrypted, prefixes_of
+from steersman_control.store.interface import Delete, Put, Txn
+from steersman_control.store.mvcc import Budget, Mvcc
 from tests.unit.control.store.logs import SharedLog, opened
 
 OLD, NEW = EncryptionKey(b"o" * 32), EncryptionKey(b"n" * 32)
@@ -141,7 +141,7 @@ def test_a_snapshot_holds_ciphertext_history_included_and_restores_to_the_same()
 
 
 async def test_sizes_are_as_if_the_key_had_always_been_there_and_forgotten_values_wait_for_nothing(monkeypatch) -> None:
-    monkeypatch.setattr("control.store.embedded.PRUNE_THRESHOLD", 4)
+    monkeypatch.setattr("steersman_control.store.embedded.PRUNE_THRESHOLD", 4)
     log = SharedLog()
     leader = await opened(log, "m0", cipher=cipher(NEW), budget=Budget(changes=5))
     lagging = await opened(log, "m1", cipher=cipher(OLD, seed=1), budget=Budget(changes=5))

@@ -2,9 +2,9 @@ import datetime as dt
 
 import pytest
 
-from control.store.interface import Cause, CompactedError, Delete, Put, Txn
-from control.store.local import LocalStore
 from steersman.clock import ManualClock
+from steersman_control.store.interface import Cause, CompactedError, Delete, Put, Txn
+from steersman_control.store.local import LocalStore
 
 
 async def test_a_keys_past_shows_who_wrote_what_why_and_when() -> None:

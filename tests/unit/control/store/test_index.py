@@ -5,9 +5,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.store.index import Index
-from control.store.interface import Delete, KeyValue, Put, Txn
-from control.store.local import LocalStore
+from steersman_control.store.index import Index
+from steersman_control.store.interface import Delete, KeyValue, Put, Txn
+from steersman_control.store.local import LocalStore
 
 PODS = "/core/pods/"
 

@@ -1,8 +1,8 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.store import keys as module
-from control.store.keys import SortedKeys
+from steersman_control.store import keys as module
+from steersman_control.store.keys import SortedKeys
 
 words = st.text(alphabet="ab/", max_size=5)
 

@@ -2,8 +2,8 @@ import asyncio
 
 import pytest
 
-from control.store.interface import NoLeaderError, Put, StoreFullError, Txn
-from control.store.local import LocalStore
+from steersman_control.store.interface import NoLeaderError, Put, StoreFullError, Txn
+from steersman_control.store.local import LocalStore
 from tests.unit.control.store.conformance import CompactionConformance, StoreConformance
 
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.store.interface import (
+from steersman_control.store.interface import (
     Cause,
     Check,
     Committed,
@@ -15,8 +15,8 @@ from control.store.interface import (
     Put,
     Txn,
 )
-from control.store.mvcc import Budget, Mvcc
-from control.store.snapshot import SnapshotDamagedError
+from steersman_control.store.mvcc import Budget, Mvcc
+from steersman_control.store.snapshot import SnapshotDamagedError
 
 KEYS = ["/a/x/1", "/a/x/2", "/a/xy/1", "/a/x/1/deep", "/b/x/1", "/b"]
 PREFIXES = ["", "/", "/a/", "/a/x", "/a/x/", "/a/x/1", "/b", "/c"]

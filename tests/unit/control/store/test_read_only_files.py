@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from control.store.recovery import ReadOnlyFiles
+from steersman_control.store.recovery import ReadOnlyFiles
 
 
 def test_repairs_do_not_reach_the_disk(tmp_path):

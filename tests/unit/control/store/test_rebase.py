@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.store.interface import Cause, CompactedError, Delete, Put, Txn
-from control.store.mvcc import Mvcc
-from control.store.rebase import ORIGIN, REVISION_GAP, rebase
-from control.store.snapshot import SnapshotDamagedError
+from steersman_control.store.interface import Cause, CompactedError, Delete, Put, Txn
+from steersman_control.store.mvcc import Mvcc
+from steersman_control.store.rebase import ORIGIN, REVISION_GAP, rebase
+from steersman_control.store.snapshot import SnapshotDamagedError
 
 
 def old() -> Mvcc:

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from control.raft.files import OsFiles
-from control.raft.messages import Membership
-from control.raft.wal import Wal
-from control.store import recovery
-from control.store.mvcc import Mvcc
-from control.store.rebase import ORIGIN, REVISION_GAP
+from steersman_control.raft.files import OsFiles
+from steersman_control.raft.messages import Membership
+from steersman_control.raft.wal import Wal
+from steersman_control.store import recovery
+from steersman_control.store.mvcc import Mvcc
+from steersman_control.store.rebase import ORIGIN, REVISION_GAP
 from tests.unit.control.store.conftest import THREE
 
 
@@ -110,7 +110,7 @@ def test_a_recovery_works_after_an_earlier_kept_log_was_deleted(log):
 def test_a_log_that_is_named_twice_counts_once(log):
     from click.testing import CliRunner
 
-    from control.member.offline import recover
+    from steersman_control.member.offline import recover
 
     folder = str(log("a", [1], commit=1))
     assert "May be lost" in CliRunner().invoke(recover, ["--data-dir", folder, "--data-dir", f"{folder}/."]).output

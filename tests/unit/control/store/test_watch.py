@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.store import watch as module
-from control.store.interface import CompactedError, Delete, EventBatch, NoLeaderError, Put, TooSlowError, Txn
-from control.store.local import LocalStore
-from control.store.mvcc import Budget, Mvcc
-from control.store.watch import WatchHub
+from steersman_control.store import watch as module
+from steersman_control.store.interface import CompactedError, Delete, EventBatch, NoLeaderError, Put, TooSlowError, Txn
+from steersman_control.store.local import LocalStore
+from steersman_control.store.mvcc import Budget, Mvcc
+from steersman_control.store.watch import WatchHub
 
 
 def put(key: str, value: bytes = b"v") -> Txn:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.testcluster import host
 from steersman.types import Pod
+from steersman_control.testcluster import host
 
 
 @pytest.mark.parametrize(("api_version", "finishes"), [("batch/v1", True), ("gang.example.com/v1", False)])

@@ -2,13 +2,13 @@
 
 import pytest
 
-from control.api.rest.aggregation import MANAGED
-from control.registry import codec
-from control.registry.kinds.apiregistration import API_SERVICES
-from control.store.interface import Delete, Put, Txn
-from control.store.local import LocalStore
-from control.testcluster import states
 from steersman.errors import ApiError
+from steersman_control.api.rest.aggregation import MANAGED
+from steersman_control.registry import codec
+from steersman_control.registry.kinds.apiregistration import API_SERVICES
+from steersman_control.store.interface import Delete, Put, Txn
+from steersman_control.store.local import LocalStore
+from steersman_control.testcluster import states
 
 KEY = "/core/configmaps/shop/settings"
 NAMESPACE = "/core/namespaces/shop"

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.transport import bridged
+from steersman_control.transport import bridged
 
 
 @pytest.mark.parametrize(

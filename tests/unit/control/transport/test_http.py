@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.transport.http import body_of
+from steersman_control.transport.http import body_of
 
 
 def answer(*pieces: bytes) -> Any:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from control.transport.pacing import PAUSE_S, PacedDuplex
 from steersman._streamframes import FRAME_BYTES
 from steersman.v1.streams_pb2 import StreamFrame
+from steersman_control.transport.pacing import PAUSE_S, PacedDuplex
 
 FRAME_S = 0.01
 

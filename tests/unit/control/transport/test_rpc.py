@@ -6,7 +6,7 @@ import asyncio
 import gc
 import weakref
 
-from control.transport import rpc
+from steersman_control.transport import rpc
 from tests.support.patience import until
 
 

@@ -2,7 +2,7 @@
 
 import json
 
-from control.views.kinds import Pod
+from steersman_control.views.kinds import Pod
 from tests.support.objects import pod
 
 

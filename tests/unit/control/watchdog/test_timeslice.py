@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import asyncio
 
-from control.watchdog.timeslice import SLICE_S, TimeSlice
 from steersman.clock import ManualClock
+from steersman_control.watchdog.timeslice import SLICE_S, TimeSlice
 
 
 async def test_of_all_who_have_much_to_do_one_works_in_each_turn() -> None:

@@ -16,7 +16,7 @@ from typing import NoReturn
 
 import pytest
 
-from control.watchdog import Attempt, SetAsideError, StalledError, Watchdog, guard, strikes
+from steersman_control.watchdog import Attempt, SetAsideError, StalledError, Watchdog, guard, strikes
 
 STALL_S = 0.05
 ATTEMPT = Attempt("test-controller", "uid", 1)
@@ -57,7 +57,7 @@ def crash(directory: Path, work: str = "os.kill(os.getpid(), 9)") -> int:
     """Run a process of the member that ends during ATTEMPT; return its exit code."""
     program = f"""
 import itertools, os, pathlib
-from control.watchdog import Attempt, Watchdog, guard, strikes
+from steersman_control.watchdog import Attempt, Watchdog, guard, strikes
 strikes.SHARED_MEMORY = directory = pathlib.Path({str(directory)!r})
 guard.TICK_S, guard.FROZEN_S = 0.01, 0.2
 watchdog = Watchdog()

@@ -2,9 +2,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.drill.machines import Machines
-from lab.topology import LabError
 from steersman.v1 import cluster_pb2 as pb
+from steersman_lab.drill.machines import Machines
+from steersman_lab.topology import LabError
 
 
 def test_ipv6_hosts_are_split_with_ipv6_rules(monkeypatch):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from lab.drill import requests, verdict
+from steersman_lab.drill import requests, verdict
 
 LINES = [
     "ok 10.0 9.9 1 0 Hello",

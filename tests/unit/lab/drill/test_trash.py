@@ -4,9 +4,9 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from lab.drill.drills import DRILLS, Scene
-from lab.topology import LabError
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_lab.drill.drills import DRILLS, Scene
+from steersman_lab.topology import LabError
 
 
 def scene_with_trash(node="one", namespace="shop", **metadata):

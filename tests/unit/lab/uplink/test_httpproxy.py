@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from lab.topology import MACHINE_ADDRESS
-from lab.uplink import httpproxy as proxy
+from steersman_lab.topology import MACHINE_ADDRESS
+from steersman_lab.uplink import httpproxy as proxy
 
 
 @pytest.mark.parametrize(

@@ -2,11 +2,11 @@ from __future__ import annotations
 
 from dnslib import DNSRecord
 
-from lab.topology import MACHINE_ADDRESS, MACHINE_NAME
-from lab.uplink.resolver import MachineZone, reachable_hosts
-from net.dns.server import DnsServer
-from net.dns.upstream import Upstream
 from steersman.clock import SystemClock
+from steersman_lab.topology import MACHINE_ADDRESS, MACHINE_NAME
+from steersman_lab.uplink.resolver import MachineZone, reachable_hosts
+from steersman_net.dns.server import DnsServer
+from steersman_net.dns.upstream import Upstream
 
 HOSTS = """\
 127.0.0.1 localhost registry.local

@@ -7,9 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab import hosts
-from lab.uplink import router
 from steersman_cli.machine import invoker
+from steersman_lab import hosts
+from steersman_lab.uplink import router
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_a_credential_helper_gets_the_cloud_keys_of_the_environment(monkeypatch,
 def test_cloud_keys_are_not_written_to_the_labs_directory(monkeypatch, tmp_path):
     popen = Mock()
     monkeypatch.setattr("subprocess.Popen", popen)
-    monkeypatch.setattr("lab.cgroups.create", lambda *_, **__: [])
+    monkeypatch.setattr("steersman_lab.cgroups.create", lambda *_, **__: [])
     topology = SimpleNamespace(directory=tmp_path, cgroup="lab")
     variables = {"AWS_SECRET_ACCESS_KEY": "made-up", "https_proxy": "http://proxy.test"}
     hosts.supervise(topology, "uplink", {"uplink": ["true"]}, variables)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from net.dns.entries import entry_of
-from net.dns.records import Zone
-from net.dns.server import DnsServer
-from net.dns.upstream import Upstream
 from steersman.clock import ManualClock
 from steersman.types import EndpointSlice, Service
+from steersman_net.dns.entries import entry_of
+from steersman_net.dns.records import Zone
+from steersman_net.dns.server import DnsServer
+from steersman_net.dns.upstream import Upstream
 
 
 def make_server(upstream=()):

@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 from dnslib import QTYPE, RCODE, RR, A, DNSHeader, DNSQuestion, DNSRecord
 
-from net.dns.entries import Client, entry_of
-from net.dns.server import Question
 from steersman.types import EndpointSlice, Service
 from steersman_common.annotations import DNS_ALIASES
 from steersman_common.network.virtualaddresses import ADDRESS_OF, PLACEHOLDER_PORT
 from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE
+from steersman_net.dns.entries import Client, entry_of
+from steersman_net.dns.server import Question
 from tests.unit.net.dns.conftest import make_server
 
 WEB, WEB_PODS = "10.96.1.1", ["10.244.1.5", "10.244.1.6"]

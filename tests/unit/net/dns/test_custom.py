@@ -5,12 +5,12 @@ from dnslib import RCODE, RR, DNSRecord
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net.clusterstate import ClusterState
-from net.dns.custom import CustomNames
-from net.dns.server import Question
-from net.dns.upstream import Upstream
-from net.view import NetworkView
 from steersman_common.corefile import parse
+from steersman_net.clusterstate import ClusterState
+from steersman_net.dns.custom import CustomNames
+from steersman_net.dns.server import Question
+from steersman_net.dns.upstream import Upstream
+from steersman_net.view import NetworkView
 from tests.unit.net.dns.conftest import add, make_server
 
 WEB = "web.default.svc.cluster.local"

@@ -7,8 +7,8 @@ from unittest.mock import MagicMock
 import msgspec
 from dnslib import DNSRecord
 
-from net.dns.failures import REPORT_PREFIX, RecentResponses, ReportRequest, count_lookups
-from node.inspection import names
+from steersman_net.dns.failures import REPORT_PREFIX, RecentResponses, ReportRequest, count_lookups
+from steersman_node.inspection import names
 from tests.support.patience import PATIENCE_S
 from tests.unit.net.dns.conftest import make_server
 
@@ -36,7 +36,7 @@ def look_up_and_ask(address):
 
 
 async def test_only_the_host_learns_of_failures_and_search_domains_cause_none(monkeypatch):
-    monkeypatch.setattr("net.dns.failures.REPORT_TIMEOUT_S", PATIENCE_S)
+    monkeypatch.setattr("steersman_net.dns.failures.REPORT_TIMEOUT_S", PATIENCE_S)
     server, _ = make_server()
     with socket.socket(type=socket.SOCK_DGRAM) as datagrams, socket.create_server(("127.0.0.1", 0)) as streams:
         datagrams.bind(("127.0.0.1", 0))

@@ -2,9 +2,9 @@
 
 from ipaddress import ip_address
 
-from net.dns.entries import entry_of
-from net.dns.records import AAAA, NXDOMAIN, PTR, SRV, A, Zone
 from steersman.types import EndpointSlice, Service
+from steersman_net.dns.entries import entry_of
+from steersman_net.dns.records import AAAA, NXDOMAIN, PTR, SRV, A, Zone
 
 NAME, POD = "web.default.svc.cluster.local", "fd00:10:244::5"
 

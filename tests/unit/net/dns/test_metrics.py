@@ -1,7 +1,7 @@
 """The DNS server's report, as the agent exports it."""
 
-from net.dns.metrics import QueryMetrics
-from net.metrics import RelayedMetrics
+from steersman_net.dns.metrics import QueryMetrics
+from steersman_net.metrics import RelayedMetrics
 
 
 def test_the_agent_exports_the_counts_of_the_dns_server() -> None:

@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from net.dns.entries import Entry, entry_of
-from net.dns.records import AAAA, ANY, CNAME, NOERROR, NS, NXDOMAIN, PTR, SOA, SRV, TXT, A, Zone
 from steersman.types import EndpointSlice, Service
+from steersman_net.dns.entries import Entry, entry_of
+from steersman_net.dns.records import AAAA, ANY, CNAME, NOERROR, NS, NXDOMAIN, PTR, SOA, SRV, TXT, A, Zone
 
 
 @pytest.fixture

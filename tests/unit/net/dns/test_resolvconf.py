@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from net.dns.resolvconf import ResolvConf, ResolverConfig, parse_resolv_conf
+from steersman_net.dns.resolvconf import ResolvConf, ResolverConfig, parse_resolv_conf
 
 
 def test_the_root_domain_is_left_out_of_the_search_list():

@@ -5,7 +5,7 @@ from dnslib import EDNS0, QTYPE, RCODE, RR, A, DNSHeader, DNSQuestion, DNSRecord
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net.dns.server import Question
+from steersman_net.dns.server import Question
 from tests.unit.net.dns.conftest import add, make_server
 
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from net.services.rules import rules_of
 from steersman.types import EndpointSlice, Service
+from steersman_net.services.rules import rules_of
 
 DNS_IP = "10.96.0.10"
 

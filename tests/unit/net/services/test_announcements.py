@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from net.services.neighbours import REPLY, REQUEST, holder, message
+from steersman_net.services.neighbours import REPLY, REQUEST, holder, message
 
 MAC = bytes.fromhex("021d00000001")
 

@@ -3,9 +3,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net.services.endpointslicecache import EndpointSliceCache
-from net.view import NetworkView
 from steersman.types import EndpointSlice, Service
+from steersman_net.services.endpointslicecache import EndpointSliceCache
+from steersman_net.view import NetworkView
 
 names = st.sampled_from(["a", "b", "c"])
 

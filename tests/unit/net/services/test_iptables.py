@@ -1,10 +1,10 @@
 from __future__ import annotations
 
-from net.kernel.ruleset import NO_RULES, RuleTable
-from net.kernel.servicesyntax import DROP_MARK, IPTABLES, KEEP_SOURCE_MARK
-from net.services.iptables import commands, split_rules
-from net.services.rules import rules_of
 from steersman.types import EndpointSlice, Service
+from steersman_net.kernel.ruleset import NO_RULES, RuleTable
+from steersman_net.kernel.servicesyntax import DROP_MARK, IPTABLES, KEEP_SOURCE_MARK
+from steersman_net.services.iptables import commands, split_rules
+from steersman_net.services.rules import rules_of
 
 
 def rules(endpoints, **spec):

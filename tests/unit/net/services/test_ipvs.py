@@ -1,6 +1,15 @@
 from __future__ import annotations
 
-from net.services.ipvs import Endpoints, IpvsState, VirtualServer, commands, next_state, parse, servers_of, split_rules
+from steersman_net.services.ipvs import (
+    Endpoints,
+    IpvsState,
+    VirtualServer,
+    commands,
+    next_state,
+    parse,
+    servers_of,
+    split_rules,
+)
 from tests.unit.net.services.conftest import make_service, make_slice, rules
 
 WEB = VirtualServer(6, "10.96.0.7", 80)

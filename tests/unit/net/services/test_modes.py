@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from net.services.endpointslicecache import EndpointSliceCache
-from net.services.modes import ServiceProxy
-from net.view import HostNetwork
+from steersman_net.services.endpointslicecache import EndpointSliceCache
+from steersman_net.services.modes import ServiceProxy
+from steersman_net.view import HostNetwork
 from tests.unit.net.services.conftest import make_service
 
 

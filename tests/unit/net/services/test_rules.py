@@ -3,11 +3,11 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net.kernel.ruleset import NO_RULES, RuleTable, fingerprint
-from net.services.healthcheck import check_of
-from net.services.rules import host_port_rules, nearest, rules_of, targets_of
 from steersman.types import Service
 from steersman.types.core import ContainerPort
+from steersman_net.kernel.ruleset import NO_RULES, RuleTable, fingerprint
+from steersman_net.services.healthcheck import check_of
+from steersman_net.services.rules import host_port_rules, nearest, rules_of, targets_of
 from tests.unit.net.services.conftest import DNS_IP, make_service, make_slice, rules
 
 

@@ -3,7 +3,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 
-from net.services.userspace import Relay
+from steersman_net.services.userspace import Relay
 from tests.support.patience import PATIENCE_S
 
 
@@ -21,7 +21,7 @@ def test_endpoints_take_turns_and_clients_that_are_to_stay_do():
 
 
 async def test_a_connection_reaches_the_first_endpoint_that_is_there(monkeypatch):
-    monkeypatch.setattr("net.services.userspace.CONNECT_TIMEOUT_S", PATIENCE_S)
+    monkeypatch.setattr("steersman_net.services.userspace.CONNECT_TIMEOUT_S", PATIENCE_S)
 
     async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"says " + await reader.read())
@@ -43,7 +43,7 @@ async def test_a_connection_reaches_the_first_endpoint_that_is_there(monkeypatch
 
 
 def test_a_full_affinity_table_drops_the_least_recent_client(monkeypatch):
-    monkeypatch.setattr("net.services.userspace.MAX_STICKY_CLIENTS", 2)
+    monkeypatch.setattr("steersman_net.services.userspace.MAX_STICKY_CLIENTS", 2)
     relay = Relay(1, [("10.244.1.5", 80)], sticky={})
     for client in "abac":
         relay.choose(client)

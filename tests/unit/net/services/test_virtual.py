@@ -2,8 +2,8 @@
 
 import pytest
 
-from net.services.virtual import destination_rules
 from steersman.types import EndpointSlice, Service
+from steersman_net.services.virtual import destination_rules
 
 BEST_FIRST = [
     {"ready": True, "serving": True},

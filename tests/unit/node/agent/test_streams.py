@@ -4,8 +4,8 @@ import asyncio
 
 import grpc.aio
 
-from node.agent.relay import Frame, Peer
 from steersman._streamframes import FRAME_BYTES, MAX_QUEUED_FRAMES
+from steersman_node.agent.relay import Frame, Peer
 
 
 class Call:

@@ -2,8 +2,8 @@ from dataclasses import replace
 
 import pytest
 
-from node.checks.cgroups import Hierarchy, judge
-from node.checks.system import System
+from steersman_node.checks.cgroups import Hierarchy, judge
+from steersman_node.checks.system import System
 
 PI = System("Debian", ("debian",), "6.12.25+rpt-rpi-2712", "aarch64", cmdline_file="/boot/firmware/cmdline.txt")
 NO_MEMORY = Hierarchy(2, frozenset({"cpu"}), cmdline="cgroup_disable=memory rootwait", next_cmdline="rootwait\n")

@@ -2,8 +2,8 @@
 
 import pytest
 
-from net.firewall import listings
-from node.checks import exposure
+from steersman_net.firewall import listings
+from steersman_node.checks import exposure
 
 
 @pytest.mark.parametrize(

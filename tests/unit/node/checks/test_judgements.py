@@ -5,10 +5,10 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
-from net.dns.resolvconf import ResolverConfig
-from node.checks import addresses, clock, limits, ports, resolver, runtime, selinux, servers
-from node.checks.system import System
-from node.host.listeners import Listener
+from steersman_net.dns.resolvconf import ResolverConfig
+from steersman_node.checks import addresses, clock, limits, ports, resolver, runtime, selinux, servers
+from steersman_node.checks.system import System
+from steersman_node.host.listeners import Listener
 
 DEBIAN = System(distributions=("debian",))
 NOW = dt.datetime(2026, 6, 1, tzinfo=dt.UTC)
@@ -155,7 +155,8 @@ def test_a_servers_flags_are_read_from_its_unit():
     ("command", "is_server"),
     [
         ("/opt/bin/python3 /opt/bin/steer-node run --name a", True),
-        ("/opt/bin/python /opt/steersman_servers.py steer-control run", True),
+        ("/opt/bin/python -P -m steersman_control.main run", True),
+        ("/opt/bin/python /opt/steersman_servers.py steer-control run", True),  # a lab of 0.9.0
         ("/opt/bin/python /opt/bin/steer-control pki init", False),
         ("sudo steer-node run", False),
         ("grep steer-node run", False),

@@ -2,9 +2,9 @@ from dataclasses import replace
 
 import pytest
 
-from node.checks import system
-from node.checks.kernel import FEATURES, Kernel, judge
-from node.checks.system import System
+from steersman_node.checks import system
+from steersman_node.checks.kernel import FEATURES, Kernel, judge
+from steersman_node.checks.system import System
 
 DEBIAN = System("Debian", ("debian",), "6.12.43+deb13-amd64")
 MODULES = frozenset(feature.module for feature in FEATURES if feature.module)

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import msgspec
 
-from node.checks.monitor import HostMonitor
 from steersman.clock import ManualClock
 from steersman.types import Node
 from steersman_common.checks.findings import ok, warning
 from steersman_common.checks.health import judge_host_events
 from steersman_common.kubelet.events import EventRecorder
+from steersman_node.checks.monitor import HostMonitor
 
 PROBLEM = warning("cgroups", "no memory controller: limits fail", "sudo reboot")
 

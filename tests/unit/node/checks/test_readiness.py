@@ -6,12 +6,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.checks import readiness
-from node.checks.ports import Port
-from node.checks.readiness import Readiness
-from node.metrics.pages import Pages, PageSources
 from steersman_common.nodes.conditionfields import FailedPath, PodNetworkProblem
 from steersman_common.transport import httpserver
+from steersman_node.checks import readiness
+from steersman_node.checks.ports import Port
+from steersman_node.checks.readiness import Readiness
+from steersman_node.metrics.pages import Pages, PageSources
 
 SMALL = PodNetworkProblem("large packets are lost", "lower the MTU", (FailedPath("b", True, 1250),))
 LOST = {"connected": False, "lease_expired": True}

@@ -3,8 +3,8 @@ from pathlib import Path
 
 import pytest
 
-from node.checks.storage import FileSystem, judge_space, judge_type, mount_of
-from node.checks.system import System
+from steersman_node.checks.storage import FileSystem, judge_space, judge_type, mount_of
+from steersman_node.checks.system import System
 
 GIB = 1 << 30
 DISK = FileSystem(Path("/var/lib/containerd"), "/", "ext4", size=500 * GIB, free=100 * GIB, free_inodes=1_000_000)

@@ -4,8 +4,8 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from node.cleanup.housekeeping import Housekeeping
-from node.cleanup.image_gc import MIN_AGE_S, ImageCollector
+from steersman_node.cleanup.housekeeping import Housekeeping
+from steersman_node.cleanup.image_gc import MIN_AGE_S, ImageCollector
 
 
 class Workers(dict):

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 
-from node.cleanup.image_gc import MIN_AGE_S, ImageCollector, ImageUse
-from node.state.assignments import Assignments
 from steersman.clock import ManualClock
 from steersman.types import Pod
 from steersman_common.kubelet.events import EventRecorder
+from steersman_node.cleanup.image_gc import MIN_AGE_S, ImageCollector, ImageUse
+from steersman_node.state.assignments import Assignments
 from tests.support.fake_runtime import FakeRuntime
 
 

@@ -5,10 +5,10 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from node.cleanup.imageroom import ImageRoom
-from node.volumes.space.room import Room
 from steersman.clock import ManualClock
 from steersman_common.volumes.room import NoRoomError
+from steersman_node.cleanup.imageroom import ImageRoom
+from steersman_node.volumes.space.room import Room
 
 MIB = 1 << 20
 

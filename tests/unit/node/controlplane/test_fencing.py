@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from node.controlplane.fencing import Terms, deadline, fence, next_deadline
 from steersman.types import Pod
 from steersman_common.wellknown import UNREACHABLE_TAINT
+from steersman_node.controlplane.fencing import Terms, deadline, fence, next_deadline
 
 LAST_HEARTBEAT = 100.0  # on the monotonic clock
 LEASE_S = 8.0

@@ -7,8 +7,8 @@ from typing import Any
 import grpc
 import pytest
 
-from node.controlplane.leader import MAX_PAUSE_S, NEXT_S, POLL_S, REDIAL_S, UNREACHABLE_S, Search
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_node.controlplane.leader import MAX_PAUSE_S, NEXT_S, POLL_S, REDIAL_S, UNREACHABLE_S, Search
 
 READY = grpc.ChannelConnectivity.READY
 CONNECTING = grpc.ChannelConnectivity.CONNECTING

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from node.controlplane.credentials import JoinError, pinned, split_address
-from node.controlplane.reporter import Observation, Reporter
-from node.controlplane.session import Lease
-from node.metrics import NodeMetrics
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
+from steersman_node.controlplane.credentials import JoinError, pinned, split_address
+from steersman_node.controlplane.reporter import Observation, Reporter
+from steersman_node.controlplane.session import Lease
+from steersman_node.metrics import NodeMetrics
 
 
 class Link:

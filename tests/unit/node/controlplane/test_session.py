@@ -11,12 +11,12 @@ import grpc
 import grpc.aio
 import pytest
 
-from node.controlplane.credentials import Identity, IdentityFile
-from node.controlplane.enrolment import Enrolment
-from node.controlplane.session import ControlPlane, Lease
-from node.metrics import NodeMetrics
 from steersman.clock import ManualClock, SeededEntropy, SystemClock
 from steersman.v1 import node_pb2
+from steersman_node.controlplane.credentials import Identity, IdentityFile
+from steersman_node.controlplane.enrolment import Enrolment
+from steersman_node.controlplane.session import ControlPlane, Lease
+from steersman_node.metrics import NodeMetrics
 from tests.support.patience import until
 
 

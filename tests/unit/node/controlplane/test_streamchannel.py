@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock, Mock
 
 import grpc
 
-from node.controlplane.streamchannel import StreamChannel
 from steersman_common.process.cancellation import cancel_all
+from steersman_node.controlplane.streamchannel import StreamChannel
 from tests.support.patience import until
 
 

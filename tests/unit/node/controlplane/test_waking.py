@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from node.controlplane.waking import WakeReporter
 from steersman.v1 import node_pb2
+from steersman_node.controlplane.waking import WakeReporter
 
 
 class Agent:

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from node.devices import selection
-from node.devices.injection import runtime_warning, with_devices
-from node.runtime.interface import ContainerKey, ContainerSpec, Image, Mount, Sandbox
 from steersman.types import Pod
 from steersman_common.kubelet.devices import Allocation, PodDevices, Settings
+from steersman_node.devices import selection
+from steersman_node.devices.injection import runtime_warning, with_devices
+from steersman_node.runtime.interface import ContainerKey, ContainerSpec, Image, Mount, Sandbox
 
 GPU = "nvidia.com/gpu"
 

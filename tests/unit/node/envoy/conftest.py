@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from node.envoy.configuration import Configuration, Inputs
-from node.envoy.secrets import self_signed
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.proxy import Backend, Chain, Port, ProxyHost, ProxyPorts, Route
+from steersman_node.envoy.configuration import Configuration, Inputs
+from steersman_node.envoy.secrets import self_signed
 
 OWN, OTHER = (self_signed(dt.datetime(2026, 1, 1, tzinfo=dt.UTC)) for _ in range(2))
 

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from node.envoy import endpoints
-from node.envoy.availability import BackendState, Observation
-from node.envoy.holding import Phase
-from node.envoy.probes import Outcome
-from node.envoy.waiting import Refusal
 from steersman.types import EndpointSlice
 from steersman.types.proxy import ASLEEP, STOPPED
+from steersman_node.envoy import endpoints
+from steersman_node.envoy.availability import BackendState, Observation
+from steersman_node.envoy.holding import Phase
+from steersman_node.envoy.probes import Outcome
+from steersman_node.envoy.waiting import Refusal
 
 POD, NEXT_POD = ("10.0.0.1", 80), ("10.0.0.2", 80)
 NO_PODS = Observation(hold=30, workload="", ready=frozenset(), serving=False, pods={})

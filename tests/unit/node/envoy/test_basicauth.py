@@ -4,9 +4,9 @@ from base64 import b64encode
 
 import pytest
 
-from node.envoy.basicauth import credentials, stored_password
-from node.envoy.passwords import matches
 from steersman.types import Secret
+from steersman_node.envoy.basicauth import credentials, stored_password
+from steersman_node.envoy.passwords import matches
 
 
 @pytest.mark.parametrize(

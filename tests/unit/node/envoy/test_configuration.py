@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import msgspec
 
-from node.envoy import holding, routes
-from node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2, tls_pb2
-from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from steersman.types import Secret
+from steersman_node.envoy import holding, routes
+from steersman_node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2, tls_pb2
+from steersman_node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from tests.unit.node.envoy.conftest import OTHER, OWN, inputs, piece, service, unpacked
 
 

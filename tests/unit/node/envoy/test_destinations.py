@@ -6,13 +6,13 @@ import asyncio
 
 import pytest
 
-from node.envoy import resolver
-from node.envoy.destinations import Destinations
-from node.state.assignments import Assignments
 from steersman.types import Namespace, Node, Pod, Service
 from steersman.types.networking import NetworkPolicy
 from steersman.types.proxy import AddressBlock, Backend
 from steersman_common.network.destinations import ALLOWED_CIDRS
+from steersman_node.envoy import resolver
+from steersman_node.envoy.destinations import Destinations
+from steersman_node.state.assignments import Assignments
 from tests.support.objects import stored_pod
 from tests.support.patience import PATIENCE_S, until
 

@@ -1,9 +1,9 @@
 from __future__ import annotations
 
-from node.envoy.api import discovery_pb2 as pb
-from node.envoy.api import endpoint_pb2
-from node.envoy.discovery import TABLES_MAX, DeltaStream
-from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS, Resource, packed
+from steersman_node.envoy.api import discovery_pb2 as pb
+from steersman_node.envoy.api import endpoint_pb2
+from steersman_node.envoy.discovery import TABLES_MAX, DeltaStream
+from steersman_node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS, Resource, packed
 
 BODY = packed(endpoint_pb2.ClusterLoadAssignment())
 

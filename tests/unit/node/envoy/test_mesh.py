@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace as changed
 
-from node.envoy import mesh
-from node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2, upstream_http_pb2
-from node.envoy.replacement import LINGER_S
-from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from steersman.types import ObjectMeta
 from steersman.types.proxy import ProxyHost, ProxyPorts, Route
 from steersman_common.network.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
+from steersman_node.envoy import mesh
+from steersman_node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2, upstream_http_pb2
+from steersman_node.envoy.replacement import LINGER_S
+from steersman_node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from tests.unit.node.envoy.conftest import OTHER, OWN, inputs, piece, service, unpacked
 
 TABLE = "mesh-default.web-80"

@@ -1,8 +1,8 @@
-from node.envoy.process import EnvoyProcess
+from steersman_node.envoy.process import EnvoyProcess
 
 
 async def test_a_full_log_is_rotated_while_its_writer_keeps_it_open(tmp_path, monkeypatch):
-    monkeypatch.setattr("node.envoy.process.MAX_LOG_BYTES", 5)
+    monkeypatch.setattr("steersman_node.envoy.process.MAX_LOG_BYTES", 5)
     path = tmp_path / "envoy.log"
     with path.open("ab", buffering=0) as output:
         for text in (b"oldest", b"previous", b"new"):

@@ -5,14 +5,14 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from installer.packing import Platform
-from node.checks import envoy
-from node.envoy import program
-from node.envoy.manager import EnvoyManager
-from node.envoy.program import REQUIREMENT, bundled_envoy
-from node.state.assignments import Assignments
 from steersman.clock import SystemClock
 from steersman.types.proxy import ProxyHost, Route
+from steersman_installer.packing import Platform
+from steersman_node.checks import envoy
+from steersman_node.envoy import program
+from steersman_node.envoy.manager import EnvoyManager
+from steersman_node.envoy.program import REQUIREMENT, bundled_envoy
+from steersman_node.state.assignments import Assignments
 
 
 def test_the_checksums_are_those_of_the_locked_package():

@@ -4,8 +4,6 @@ import re
 
 import pytest
 
-from node.envoy import routes
-from node.envoy.api import route_pb2
 from steersman.types import ObjectMeta
 from steersman.types.proxy import (
     Backend,
@@ -21,6 +19,8 @@ from steersman.types.proxy import (
     Route,
     TextMatch,
 )
+from steersman_node.envoy import routes
+from steersman_node.envoy.api import route_pb2
 
 WEB = Backend(service="default/web", port="80")
 

@@ -3,12 +3,12 @@
 import asyncio
 import threading
 
-from node.envoy.configuration import Configuration
-from node.envoy.resources import ROUTES
-from node.envoy.serving import ConfigurationServer
-from node.envoy.trials import Trials
-from node.state.assignments import Assignments
 from steersman.clock import ManualClock
+from steersman_node.envoy.configuration import Configuration
+from steersman_node.envoy.resources import ROUTES
+from steersman_node.envoy.serving import ConfigurationServer
+from steersman_node.envoy.trials import Trials
+from steersman_node.state.assignments import Assignments
 from tests.support.patience import PATIENCE_S
 from tests.unit.node.envoy.conftest import service
 

@@ -1,11 +1,11 @@
 from __future__ import annotations
 
-from control.admission import tracecollectors
-from control.admission.chain import CREATE, Request, View
-from control.registry import REGISTRY
-from node.envoy.tracing import collectors
 from steersman.types import Namespace, Service
 from steersman_common.network.tracing import LABEL
+from steersman_control.admission import tracecollectors
+from steersman_control.admission.chain import CREATE, Request, View
+from steersman_control.registry import REGISTRY
+from steersman_node.envoy.tracing import collectors
 
 APPROVED = {"metadata": {"name": "monitoring", "labels": {LABEL: "true"}}}
 NAMESPACES = {"monitoring": Namespace.from_dict(APPROVED)}

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from node.envoy.trials import Trials
+from steersman_node.envoy.trials import Trials
 
 
 class Host:

@@ -4,8 +4,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from node.envoy.bodies import MAX_BUFFERED, buffered_size
-from node.envoy.waiting import MEMORY, REQUESTS, Refusal, WaitingRequests
+from steersman_node.envoy.bodies import MAX_BUFFERED, buffered_size
+from steersman_node.envoy.waiting import MEMORY, REQUESTS, Refusal, WaitingRequests
 
 
 def fill(waiting: WaitingRequests, stack: ExitStack, route: str, size: int = 0) -> int:

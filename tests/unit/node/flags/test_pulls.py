@@ -1,7 +1,7 @@
 import click
 import pytest
 
-from node.flags import pulls as pull_flags
+from steersman_node.flags import pulls as pull_flags
 
 
 def settings(*arguments):

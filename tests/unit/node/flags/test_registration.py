@@ -1,8 +1,8 @@
 import pytest
 from click.testing import CliRunner
 
-from node.flags.registration import parse_labels, parse_taints
-from node.main import run
+from steersman_node.flags.registration import parse_labels, parse_taints
+from steersman_node.main import run
 
 
 def test_labels_and_taints_are_lists_that_can_be_repeated():

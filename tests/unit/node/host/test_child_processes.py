@@ -22,7 +22,7 @@ assert loop.run_until_complete(child.wait()) == 0
 SYSCTL = """
 import pytest
 from unittest import mock
-from node.host import sysctls
+from steersman_node.host import sysctls
 with mock.patch("pathlib.Path.write_text", side_effect=PermissionError), pytest.raises(OSError, match="does not let"):
     sysctls.write([("kernel.no_such_parameter", "1")], ["ipc"], root_id=65534)
 """

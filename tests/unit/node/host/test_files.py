@@ -11,15 +11,6 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from net.dns.resolvconf import parse_resolv_conf
-from node.main import run
-from node.pods.checkpoint import Checkpoint, LeaseRecord
-from node.podspec.etcfiles import host_network_hosts, hosts, resolv_conf
-from node.podspec.surroundings import Surroundings
-from node.volumes.files.subpath import opened
-from node.volumes.interface import VolumeError
-from node.volumes.pods.atomicwriter import write_payload
-from node.volumes.pods.volumes import Volumes
 from steersman.types import ConfigMap, Pod, Secret
 from steersman_common.kubelet.hostnames import hostname, kernel_name
 from steersman_common.kubelet.payload import File, payload
@@ -27,6 +18,15 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated
 from steersman_common.kubelet.volumemounts import resolve_mounts
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_net.dns.resolvconf import parse_resolv_conf
+from steersman_node.main import run
+from steersman_node.pods.checkpoint import Checkpoint, LeaseRecord
+from steersman_node.podspec.etcfiles import host_network_hosts, hosts, resolv_conf
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.volumes.files.subpath import opened
+from steersman_node.volumes.interface import VolumeError
+from steersman_node.volumes.pods.atomicwriter import write_payload
+from steersman_node.volumes.pods.volumes import Volumes
 
 HOST = parse_resolv_conf("# a comment\nsearch example.org\nnameserver 192.0.2.1\noptions ndots:2 rotate\n")
 

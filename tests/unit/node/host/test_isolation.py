@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from node.host.isolation import Slots, in_thread, keep_running
+from steersman_node.host.isolation import Slots, in_thread, keep_running
 from tests.unit.node.sabotage import FAILURES, VICTIM, Node, Trap, config_map
 
 

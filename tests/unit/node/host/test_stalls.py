@@ -9,11 +9,11 @@ from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
-from node.host import diskwatch
-from node.host.stalls import TICK_S, Stalls
-from node.host.writer import BackgroundWriter
 from steersman_common.process import logqueue
 from steersman_common.process.cancellation import cancel_all
+from steersman_node.host import diskwatch
+from steersman_node.host.stalls import TICK_S, Stalls
+from steersman_node.host.writer import BackgroundWriter
 from tests.unit.node.conftest import ManualTime, at_once, settle
 
 

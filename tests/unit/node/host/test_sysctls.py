@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from node.host import sysctls
 from steersman.types import Pod
 from steersman_common.pods.sysctls import forbidden, parse_allowed
+from steersman_node.host import sysctls
 
 WANTED = (("net.ipv4.tcp_syncookies", "0"), ("kernel.shm_rmid_forced", "1"))
 

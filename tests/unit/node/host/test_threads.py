@@ -9,8 +9,8 @@ from contextlib import suppress
 
 import pytest
 
-from node.host import mounts, threads
-from node.host.isolation import in_thread
+from steersman_node.host import mounts, threads
+from steersman_node.host.isolation import in_thread
 from tests.support.patience import PATIENCE_S, until
 
 

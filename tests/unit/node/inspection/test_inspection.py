@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from node.inspection import names, proxy, sockets
-from node.pods.host import ClusterFacts
-from node.state.assignments import Assignments
 from steersman.types import Pod, Secret
 from steersman.types.proxy import Chain, PathMatch, ProxyHost, RequestMatch, Route, TextMatch
 from steersman_common.nodes.inspections import ListSockets, Lookup, Outcome, Resolve, Url
+from steersman_node.inspection import names, proxy, sockets
+from steersman_node.pods.host import ClusterFacts
+from steersman_node.state.assignments import Assignments
 from tests.support.objects import pod
 from tests.unit.control.insight.why.tls import tls_secret
 

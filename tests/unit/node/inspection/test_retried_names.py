@@ -4,8 +4,8 @@ import msgspec
 import pytest
 from dnslib import RCODE, DNSRecord
 
-from net.dns.failures import RecentResponses, ReportRequest
-from node.inspection import measurements
+from steersman_net.dns.failures import RecentResponses, ReportRequest
+from steersman_node.inspection import measurements
 
 POD = "10.0.0.2"
 SEARCHES = ("default.svc.cluster.local", "svc.cluster.local")

@@ -7,9 +7,9 @@ from collections import Counter
 
 import pytest
 
-from node.keptlogs.files import Entry
-from node.keptlogs.shares import over_budget
 from steersman_common.pods.keptlogs import KeptLog, KeptPod
+from steersman_node.keptlogs.files import Entry
+from steersman_node.keptlogs.shares import over_budget
 
 
 def entry(rng: random.Random, number: int) -> Entry:

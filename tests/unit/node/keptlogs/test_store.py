@@ -12,15 +12,15 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from node.keptlogs import files
-from node.keptlogs import store as module
-from node.pods.podworkers import PodWorkers
-from node.pods.worker import PodWorker
-from node.runtime.stdio.logs import frame, timestamp
 from steersman.types import Namespace
 from steersman.types.meta import ObjectMeta
 from steersman_common.nodes.inspections import ListKeptLogs, ReadKeptLog
 from steersman_common.pods.keptlogs import KeptPod, Owner
+from steersman_node.keptlogs import files
+from steersman_node.keptlogs import store as module
+from steersman_node.pods.podworkers import PodWorkers
+from steersman_node.pods.worker import PodWorker
+from steersman_node.runtime.stdio.logs import frame, timestamp
 from tests.unit.node.conftest import Node, make_pod, settle
 from tests.unit.node.pressure.disks import MI, Disk, writer
 

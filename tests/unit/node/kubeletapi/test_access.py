@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
-from node.kubeletapi.access import ALLOWED_TTL_S, MAX_DECISIONS, REFUSED_TTL_S, REVIEWS_PER_SECOND, AccessControl
-from node.state.tokens import TokenError
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
 from steersman_common.transport.httpserver import Request
+from steersman_node.kubeletapi.access import (
+    ALLOWED_TTL_S,
+    MAX_DECISIONS,
+    REFUSED_TTL_S,
+    REVIEWS_PER_SECOND,
+    AccessControl,
+)
+from steersman_node.state.tokens import TokenError
 
 
 class Leader:

@@ -8,9 +8,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from node.flags.listening import listener_options
-from node.kubeletapi.listeners import Listeners
 from steersman_common.transport import httpserver
+from steersman_node.flags.listening import listener_options
+from steersman_node.kubeletapi.listeners import Listeners
 
 
 def kubelet_port(address: str) -> str:

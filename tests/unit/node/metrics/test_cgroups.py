@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from node.metrics.cgroups import Cgroup, DiskIo, number, parse_1, parse_2
+from steersman_node.metrics.cgroups import Cgroup, DiskIo, number, parse_1, parse_2
 
 VERSION_1 = {
     "cpuacct.usage": "1619762852\n",

@@ -8,17 +8,17 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.metrics.claims import ClaimUsage
-from node.state.assignments import Assignments
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.plugin import VolumeUsage
-from node.volumes.pods.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
+from steersman_node.metrics.claims import ClaimUsage
+from steersman_node.state.assignments import Assignments
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.plugin import VolumeUsage
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.unit.node.conftest import ManualTime, at_once
 
 
@@ -81,7 +81,7 @@ async def test_a_failing_driver_or_a_vanishing_claim_does_not_hide_other_claims(
 
 
 async def test_a_hanging_volume_delays_no_other_and_keeps_one_thread(pod: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("node.metrics.claims.WAIT_S", 0, raising=False)
+    monkeypatch.setattr("steersman_node.metrics.claims.WAIT_S", 0, raising=False)
     assignments, names = Assignments(), ("hanging", "healthy")
     user = Pod.from_dict(pod(volumes=[{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]))
     assignments.pods[user.key] = user

@@ -10,15 +10,15 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 
-from node.metrics import NodeMetrics, cadvisor, resource, summary
-from node.metrics.cgroups import Cgroup, DiskIo
-from node.metrics.host import Filesystem, Interface, block_device, machine, parse_net_dev
-from node.metrics.kubelet import KubeletSeries
-from node.metrics.probes import ProbeMetrics
-from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
-from node.metrics.volumes import VolumeReading
-from node.runtime import metrics as runtime
-from node.runtime.interface import Container, ContainerKey
+from steersman_node.metrics import NodeMetrics, cadvisor, resource, summary
+from steersman_node.metrics.cgroups import Cgroup, DiskIo
+from steersman_node.metrics.host import Filesystem, Interface, block_device, machine, parse_net_dev
+from steersman_node.metrics.kubelet import KubeletSeries
+from steersman_node.metrics.probes import ProbeMetrics
+from steersman_node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
+from steersman_node.metrics.volumes import VolumeReading
+from steersman_node.runtime import metrics as runtime
+from steersman_node.runtime.interface import Container, ContainerKey
 
 AT = dt.datetime(2026, 1, 2, 3, 4, 5, tzinfo=dt.UTC)
 KEY = ContainerKey("u1", "shop", "web", "main")

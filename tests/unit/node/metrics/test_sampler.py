@@ -7,13 +7,13 @@ import datetime as dt
 from dataclasses import dataclass, field, replace
 from typing import cast
 
-from node.metrics.cgroups import Cgroup
-from node.metrics.host import Host
-from node.metrics.sampler import Sampler
-from node.runtime.interface import Container, ContainerKey, Runtime
-from node.runtime.oci.cgroups import container_path
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from steersman_node.metrics.cgroups import Cgroup
+from steersman_node.metrics.host import Host
+from steersman_node.metrics.sampler import Sampler
+from steersman_node.runtime.interface import Container, ContainerKey, Runtime
+from steersman_node.runtime.oci.cgroups import container_path
 
 S = 1_000_000_000  # nanoseconds
 

@@ -8,9 +8,9 @@ from pathlib import Path
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 
-from node.metrics.storage import StorageUsage
 from steersman.clock import ManualClock
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_node.metrics.storage import StorageUsage
 from tests.unit.node.conftest import at_once
 
 

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from node.metrics.surges import SurgeWatch
-from node.runtime.interface import ContainerKey
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from steersman_node.metrics.surges import SurgeWatch
+from steersman_node.runtime.interface import ContainerKey
 
 
 async def reports(start_s, end_s, millicores, key="uid/"):

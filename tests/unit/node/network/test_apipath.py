@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from node.network.apipath import PROBE_PERIOD_S, ApiPath
 from steersman.clock import ManualClock
 from steersman.types import EndpointSlice
+from steersman_node.network.apipath import PROBE_PERIOD_S, ApiPath
 
 OWN, PUBLIC = "10.0.0.11", "203.0.113.11"
 

@@ -4,11 +4,11 @@ import socket
 from typing import Any
 from unittest.mock import Mock
 
-from net.services.rules import rules_of
-from net.view import NodeEndpoint
-from node.network.balancers import RESTART_GRACE_S, NodeBalancers
-from node.state.assignments import Assignments
 from steersman.types import EndpointSlice, Pod, Service
+from steersman_net.services.rules import rules_of
+from steersman_net.view import NodeEndpoint
+from steersman_node.network.balancers import RESTART_GRACE_S, NodeBalancers
+from steersman_node.state.assignments import Assignments
 
 OWN = "127.0.0.2"
 

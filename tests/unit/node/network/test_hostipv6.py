@@ -1,6 +1,6 @@
 """The choice of a node's IPv6 address."""
 
-from node.network.hostipv6 import choose
+from steersman_node.network.hostipv6 import choose
 
 LISTING = """\
 fe800000000000000000000000000001 02 40 20 80 eth0

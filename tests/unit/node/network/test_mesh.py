@@ -6,12 +6,12 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from node.network.mesh import NODE, Certificate, Mesh, StoredCertificates
-from node.state.assignments import Assignments
 from steersman.clock import ManualClock
 from steersman.types import Service
 from steersman_common.network import mesh
 from steersman_common.process.cancellation import cancel_and_wait
+from steersman_node.network.mesh import NODE, Certificate, Mesh, StoredCertificates
+from steersman_node.state.assignments import Assignments
 from tests.unit.node.conftest import settle
 
 
@@ -21,7 +21,7 @@ async def test_unused_certificates_are_deleted_once_they_expire(tmp_path, monkey
 
     clock, file = ManualClock(), tmp_path / "mesh.json"
     monkeypatch.setattr(
-        "node.controlplane.credentials.life", lambda days: (None, clock.now() + dt.timedelta(int(days)))
+        "steersman_node.controlplane.credentials.life", lambda days: (None, clock.now() + dt.timedelta(int(days)))
     )
     expired, valid = Certificate(b"-1", b""), Certificate(b"1", b"")
     file.write_bytes(msgspec.json.encode(StoredCertificates(b"", {NODE: expired, "a/old": expired, "a/new": valid})))
@@ -33,7 +33,7 @@ async def test_unused_certificates_are_deleted_once_they_expire(tmp_path, monkey
 
 
 def test_a_node_outside_the_mesh_does_not_load_envoys_modules(tmp_path, monkeypatch):
-    monkeypatch.setitem(sys.modules, "node.envoy.mesh", None)  # importing it now fails
+    monkeypatch.setitem(sys.modules, "steersman_node.envoy.mesh", None)  # importing it now fails
     assignments = Mock(objects={"Namespace": {}, "Service": {}})
     assert Mesh(tmp_path, ("n", ""), assignments, *[Mock()] * 4, ManualClock(), Mock()).member() is None
 

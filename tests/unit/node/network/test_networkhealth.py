@@ -5,9 +5,9 @@ from contextlib import suppress
 
 import pytest
 
-from net.diagnosis import Problem
-from node.network.networkhealth import FAILURES, NetworkHealth
 from steersman_common.nodes.conditionfields import FailedPath
+from steersman_net.diagnosis import Problem
+from steersman_node.network.networkhealth import FAILURES, NetworkHealth
 
 BLOCKED = Problem("ForwardingBlocked", "pods cannot reach each other", "allow forwarding")
 SILENT_PEERS = Problem(

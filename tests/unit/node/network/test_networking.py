@@ -7,14 +7,14 @@ from unittest.mock import AsyncMock, Mock, call
 
 import msgspec
 
-from net.encryption.keeper import EncryptionStatus
-from net.view import Protection
-from node.network.addresses import AddressBook
-from node.network.networking import ROTATION_STEP_S, Networking, network_record
-from node.pods.checkpoint import Checkpoint, NetworkRecord
-from node.pods.host import ClusterFacts
-from node.state.assignments import Assignments
 from steersman.v1 import node_pb2
+from steersman_net.encryption.keeper import EncryptionStatus
+from steersman_net.view import Protection
+from steersman_node.network.addresses import AddressBook
+from steersman_node.network.networking import ROTATION_STEP_S, Networking, network_record
+from steersman_node.pods.checkpoint import Checkpoint, NetworkRecord
+from steersman_node.pods.host import ClusterFacts
+from steersman_node.state.assignments import Assignments
 from tests.unit.node.conftest import ManualTime, settle
 
 

@@ -13,18 +13,18 @@ from unittest.mock import AsyncMock, Mock
 import msgspec
 import pytest
 
-from control.sessions.documents import NodeDocument
-from net.services.healthcheck import HealthChecks
-from node.network.addresses import AddressBook
-from node.network.networking import Networking
-from node.network.proxyhealth import CHECK_EVERY_S, MAX_FAILED_SYNCS, ProxyHealthCheck
-from node.pods.checkpoint import Checkpoint, NetworkRecord
-from node.pods.host import ClusterFacts
-from node.state.assignments import Assignments
 from steersman.types import Namespace, Node, ObjectMeta, Pod
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.network import proxyhealth
 from steersman_common.network.proxyhealth import ProxyHealth
+from steersman_control.sessions.documents import NodeDocument
+from steersman_net.services.healthcheck import HealthChecks
+from steersman_node.network.addresses import AddressBook
+from steersman_node.network.networking import Networking
+from steersman_node.network.proxyhealth import CHECK_EVERY_S, MAX_FAILED_SYNCS, ProxyHealthCheck
+from steersman_node.pods.checkpoint import Checkpoint, NetworkRecord
+from steersman_node.pods.host import ClusterFacts
+from steersman_node.state.assignments import Assignments
 from tests.unit.node.conftest import ManualTime, make_pod
 
 

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from node.pods.worker import PodWorker
-from node.runtime.interface import Container, ContainerSpec, Exit
 from steersman.types import Pod
 from steersman_common.kubelet.state import PodLocal
+from steersman_node.pods.worker import PodWorker
+from steersman_node.runtime.interface import Container, ContainerSpec, Exit
 from tests.support.fake_runtime import FakeProcess, FakeRuntime
 from tests.unit.node.conftest import ManualTime, Node, make_pod, settle
 

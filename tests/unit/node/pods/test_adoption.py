@@ -7,9 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.pods.group import UNSUPERVISED_CHECK_S
-from node.volumes.interface import VolumeError
-from node.volumes.pods.volumes import Volumes
+from steersman_node.pods.group import UNSUPERVISED_CHECK_S
+from steersman_node.volumes.interface import VolumeError
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.unit.node.conftest import make_pod
 from tests.unit.node.pods.containers import container, reboot, running, statuses
 

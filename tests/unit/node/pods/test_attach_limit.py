@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 from unittest.mock import Mock
 
-from node.pods.worker import ATTACH_LIMIT_WAIT_S
-from node.volumes.interface import AttachLimitExceeded, VolumeWaits
+from steersman_node.pods.worker import ATTACH_LIMIT_WAIT_S
+from steersman_node.volumes.interface import AttachLimitExceeded, VolumeWaits
 
 LONGEST_BACKOFF_S = 20
 

@@ -11,13 +11,13 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from node.controlplane.fencing import Terms
-from node.controlplane.session import Lease
-from node.host.writer import BackgroundWriter
-from node.pods.fencer import Fencer
-from node.pods.killing import SAVE_WAIT_S
-from node.pods.podworkers import PodWorkers
-from node.runtime.interface import ExitDelayed
+from steersman_node.controlplane.fencing import Terms
+from steersman_node.controlplane.session import Lease
+from steersman_node.host.writer import BackgroundWriter
+from steersman_node.pods.fencer import Fencer
+from steersman_node.pods.killing import SAVE_WAIT_S
+from steersman_node.pods.podworkers import PodWorkers
+from steersman_node.runtime.interface import ExitDelayed
 from tests.unit.node.conftest import Node, make_pod, settle
 
 FENCED = {"annotations": {"steersman.io/fencing": "lease"}}

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from node.runtime.interface import RuntimeFailure
-from node.runtime.oci import apparmor, selinux
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.security import security
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_node.runtime.interface import RuntimeFailure
+from steersman_node.runtime.oci import apparmor, selinux
 from tests.unit.node import sabotage
 
 LOCALHOST = {"type": "Localhost", "localhostProfile": "own"}

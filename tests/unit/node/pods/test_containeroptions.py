@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from node.pods.healthcheck import DEFAULTS, HealthTracker
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, HEALTHY, Healthcheck
+from steersman_node.pods.healthcheck import DEFAULTS, HealthTracker
 
 
 def annotated(**options):

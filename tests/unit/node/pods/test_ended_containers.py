@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from control.sessions.podstatus import final_status, merged_status
+from steersman_control.sessions.podstatus import final_status, merged_status
 from tests.unit.node.pods.containers import reboot
 
 NOW = "2026-01-01T00:00:00Z"

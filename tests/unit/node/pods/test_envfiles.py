@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from node.pods.envfiles import MAX_BYTES
-from node.pods.worker import PodWorker
-from node.podspec.envfile import value_of
+from steersman_node.pods.envfiles import MAX_BYTES
+from steersman_node.pods.worker import PodWorker
+from steersman_node.podspec.envfile import value_of
 from tests.unit.node.conftest import Node, make_pod
 
 

@@ -6,11 +6,11 @@ import asyncio
 from pathlib import Path
 from unittest.mock import Mock
 
-from node.controlplane.fencing import Terms
-from node.controlplane.session import Lease
-from node.pods.checkpoint import Checkpoint
-from node.pods.fencer import Fencer
 from steersman.clock import ManualClock
+from steersman_node.controlplane.fencing import Terms
+from steersman_node.controlplane.session import Lease
+from steersman_node.pods.checkpoint import Checkpoint
+from steersman_node.pods.fencer import Fencer
 
 
 async def test_a_restart_of_the_agent_does_not_extend_the_lease(tmp_path: Path) -> None:

@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from node.pods.firstclient import WAIT_S
-from node.runtime.interface import RUN_CONTAINER_ERROR, RuntimeFailure
 from steersman_common.annotations import WAIT_FOR_ATTACH
+from steersman_node.pods.firstclient import WAIT_S
+from steersman_node.runtime.interface import RUN_CONTAINER_ERROR, RuntimeFailure
 
 METADATA = {"annotations": {WAIT_FOR_ATTACH: "main"}}
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from node.pods import sandbox
-from node.runtime.interface import RuntimeFailure
+from steersman_node.pods import sandbox
+from steersman_node.runtime.interface import RuntimeFailure
 from tests.unit.node.conftest import make_pod, settle
 from tests.unit.node.pods.containers import container, reboot, running, statuses
 

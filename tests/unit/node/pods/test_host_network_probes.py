@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from node.pods import httpclient
-from node.pods.httprequest import Request
+from steersman_node.pods import httpclient
+from steersman_node.pods.httprequest import Request
 from tests.unit.node.conftest import make_pod, settle
 
 NODE_IP, LOOPBACK = "172.29.0.101", "127.0.0.1"

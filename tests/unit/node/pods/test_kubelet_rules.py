@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from node.runtime.oci import spec as oci
-from node.runtime.oci.users import User
 from steersman.types import Secret
+from steersman_node.runtime.oci import spec as oci
+from steersman_node.runtime.oci.users import User
 
 pytestmark = pytest.mark.usefixtures("fake_mounts")
 

@@ -6,12 +6,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from node.host import filesearch
-from node.host.isolation import in_thread
-from node.pods import misplaced, monitors
 from steersman.types import Pod
 from steersman_common.nodes.inspections import MisplacedData
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
+from steersman_node.host import filesearch
+from steersman_node.host.isolation import in_thread
+from steersman_node.pods import misplaced, monitors
 
 
 @pytest.fixture

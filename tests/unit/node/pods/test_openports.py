@@ -5,13 +5,13 @@ from ipaddress import ip_address
 
 import pytest
 
-from node.host.listeners import Listener
-from node.pods import openports
 from steersman.types import Pod, Service
 from steersman_common.network import ingressproxy
 from steersman_common.network.virtualaddresses import ADDRESS_OF
 from steersman_common.pods import handover
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_node.host.listeners import Listener
+from steersman_node.pods import openports
 
 MARKED = {"labels": {"app": "web"}, "annotations": {handover.REPLACEMENT: "true"}}
 MAIN = {"name": "main", "image": "busybox"}

@@ -2,9 +2,9 @@
 
 import pytest
 
-from node.runtime.interface import Device
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, ContainerOptions, encoded
 from steersman_common.pods.nodedevices import TUN_DEVICE, NodeDevice
+from steersman_node.runtime.interface import Device
 
 DISK = NodeDevice("/dev/sdb", "/dev/disk", "r")
 

@@ -7,13 +7,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from node.pods import termination
-from node.pods.credentials import node_auths, pull_secrets
-from node.pods.spec import key_of, log_file, message_file
-from node.runtime.interface import ERR_IMAGE_PULL, Exit, RuntimeFailure
 from steersman.types import Pod, Secret
 from steersman_common.kubelet.security import security
 from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
+from steersman_node.pods import termination
+from steersman_node.pods.credentials import node_auths, pull_secrets
+from steersman_node.pods.spec import key_of, log_file, message_file
+from steersman_node.runtime.interface import ERR_IMAGE_PULL, Exit, RuntimeFailure
 
 
 def pull_auths(*arguments):

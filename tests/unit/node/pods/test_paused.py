@@ -5,11 +5,11 @@ import threading
 
 import pytest
 
-from node.pods import probes
-from node.pods.probes import ProbeResult
-from node.volumes.copying import freezer
-from node.volumes.copying.pauses import MAX_RECOVERY_S, Pauses
 from steersman.clock import ManualClock
+from steersman_node.pods import probes
+from steersman_node.pods.probes import ProbeResult
+from steersman_node.volumes.copying import freezer
+from steersman_node.volumes.copying.pauses import MAX_RECOVERY_S, Pauses
 from tests.support.patience import until, wait_until
 
 UID = "uid-web"

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from node.pods.worker import PodWorker
 from steersman.types import Pod
 from steersman_common.kubelet.phase import phase
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
+from steersman_node.pods.worker import PodWorker
 from tests.unit.node.conftest import Node, make_pod, settle
 
 NOW = "2026-01-01T00:00:00Z"

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from node.pods import httpclient
 from steersman.types import Service
 from steersman.types.proxy import Backend, ProxyHost, Route
+from steersman_node.pods import httpclient
 from tests.support.fake_runtime import FakeProcess
 from tests.unit.node.conftest import make_pod
 from tests.unit.node.pods.containers import container, reboot, running, statuses

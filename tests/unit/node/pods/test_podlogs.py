@@ -6,8 +6,8 @@ import datetime as dt
 from pathlib import Path
 from typing import Any
 
-from node.pods import podlogs
-from node.runtime.interface import Container, ContainerKey, log_directory
+from steersman_node.pods import podlogs
+from steersman_node.runtime.interface import Container, ContainerKey, log_directory
 
 
 def started(logs: Path, pod: str, attempt: int = 0) -> Path:

@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from node.controlplane.fencing import Terms
-from node.pods.group import ContainerGroup
-from node.pods.podworkers import PodWorkers
-from node.runtime.interface import RUNTIME_UNAVAILABLE, RuntimeFailure
 from steersman_common.annotations import FENCING
+from steersman_node.controlplane.fencing import Terms
+from steersman_node.pods.group import ContainerGroup
+from steersman_node.pods.podworkers import PodWorkers
+from steersman_node.runtime.interface import RUNTIME_UNAVAILABLE, RuntimeFailure
 from tests.unit.node.conftest import settle
 
 

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from node.pods import probes
-from node.pods.probes import ProbeResult
 from steersman.types.core import Container
+from steersman_node.pods import probes
+from steersman_node.pods.probes import ProbeResult
 from tests.support.fake_runtime import FakeProcess
 from tests.support.patience import until
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from node.runtime.interface import RESIZE_ERROR, RuntimeFailure
+from steersman_node.runtime.interface import RESIZE_ERROR, RuntimeFailure
 
 
 def sized(cpu: str, memory: str = "64Mi", **container: Any) -> dict[str, Any]:

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from node.pods.sharing import MISSING_OWNER_S
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
+from steersman_node.pods.sharing import MISSING_OWNER_S
 
 VPN = {"app": "vpn"}
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime import interface as rt
+from steersman_node.runtime import interface as rt
 
 
 @pytest.mark.parametrize("fails", [False, True])

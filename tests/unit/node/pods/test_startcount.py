@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from node.runtime import interface as rt
+from steersman_node.runtime import interface as rt
 from tests.unit.node.conftest import Node, make_pod
 
 

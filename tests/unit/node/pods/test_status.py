@@ -5,14 +5,6 @@ from typing import Any
 
 import pytest
 
-from control.sessions.podstatus import merged_status
-from node.pods.podlogs import log_attempt
-from node.podspec.resources import pod_resources, resources
-from node.runtime.interface import ContainerKey
-from node.settings.pressure import PressureSettings
-from node.settings.registration import Registration
-from node.status import nodestatus
-from node.status.nodestatus import HostFacts, NodeStatus, Observer
 from steersman.types import Pod
 from steersman.types.core import Container
 from steersman_common.kubelet.allocations import pod_requests
@@ -22,6 +14,14 @@ from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Te
 from steersman_common.kubelet.status import pod_status
 from steersman_common.kubelet.streams import RefusedError
 from steersman_common.pods.resources import qos_class
+from steersman_control.sessions.podstatus import merged_status
+from steersman_node.pods.podlogs import log_attempt
+from steersman_node.podspec.resources import pod_resources, resources
+from steersman_node.runtime.interface import ContainerKey
+from steersman_node.settings.pressure import PressureSettings
+from steersman_node.settings.registration import Registration
+from steersman_node.status import nodestatus
+from steersman_node.status.nodestatus import HostFacts, NodeStatus, Observer
 
 NOW = "2026-01-01T00:00:00Z"
 

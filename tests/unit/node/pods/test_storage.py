@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from node.pods import storage
 from steersman.types import Pod
+from steersman_node.pods import storage
 
 LIMITED = {"resources": {"limits": {"ephemeral-storage": "1Ki"}}}
 

@@ -9,19 +9,19 @@ from typing import Any
 
 import pytest
 
-from node.pods.container import ContainerWorker
-from node.pods.worker import PodWorker
-from node.runtime.interface import (
+from steersman.types import ConfigMap, Pod, Secret
+from steersman.types.meta import ObjectMeta
+from steersman.types.node import RuntimeClass
+from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
+from steersman_node.pods.container import ContainerWorker
+from steersman_node.pods.worker import PodWorker
+from steersman_node.runtime.interface import (
     ERR_IMAGE_PULL,
     RUN_CONTAINER_ERROR,
     RUNTIME_UNAVAILABLE,
     ClusterRegistryUnavailable,
     RuntimeFailure,
 )
-from steersman.types import ConfigMap, Pod, Secret
-from steersman.types.meta import ObjectMeta
-from steersman.types.node import RuntimeClass
-from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
 from tests.unit.node.conftest import settle
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from node.podspec.resources import pod_resources, resources
 from steersman.types import Pod
+from steersman_node.podspec.resources import pod_resources, resources
 
 ALWAYS = {"restartPolicy": "Always"}
 

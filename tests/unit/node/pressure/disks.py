@@ -2,11 +2,11 @@
 
 import asyncio
 
-from node.metrics.host import Host
-from node.pressure.eviction import EvictionManager
-from node.pressure.signals import Reading
-from node.pressure.usage import PodUsage
-from node.settings.pressure import PressureSettings, thresholds
+from steersman_node.metrics.host import Host
+from steersman_node.pressure.eviction import EvictionManager
+from steersman_node.pressure.signals import Reading
+from steersman_node.pressure.usage import PodUsage
+from steersman_node.settings.pressure import PressureSettings, thresholds
 
 MI = 1 << 20
 

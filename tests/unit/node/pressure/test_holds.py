@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from node.pressure import holds
-from node.pressure.holds import Count, Gauge, Growth, Hold, ImageWrites, Meter
 from steersman_common.volumes.holds import IMAGE_PAUSED, SIZE_EXCEEDED
+from steersman_node.pressure import holds
+from steersman_node.pressure.holds import Count, Gauge, Growth, Hold, ImageWrites, Meter
 
 MI, GI = 1 << 20, 1 << 30
 SIZE = 100 * MI

@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from node.metrics.host import Host
-from node.pressure import ranking
-from node.pressure.signals import Signals
-from node.runtime.oci.cgroups import Cgroups
-from node.settings import pressure as settings
-from node.settings.pressure import PressureSettings, thresholds
-from node.status.nodestatus import HostFacts, allocatable
 from steersman.types import Pod
+from steersman_node.metrics.host import Host
+from steersman_node.pressure import ranking
+from steersman_node.pressure.signals import Signals
+from steersman_node.runtime.oci.cgroups import Cgroups
+from steersman_node.settings import pressure as settings
+from steersman_node.settings.pressure import PressureSettings, thresholds
+from steersman_node.status.nodestatus import HostFacts, allocatable
 from tests.unit.node.pressure.disks import MI, Disk, writer
 
 

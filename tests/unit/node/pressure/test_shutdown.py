@@ -7,10 +7,10 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from node.flags import pressure as options
-from node.pressure.shutdown import InhibitorError, ShutdownManager
-from node.settings.pressure import ShutdownPeriods
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
+from steersman_node.flags import pressure as options
+from steersman_node.pressure.shutdown import InhibitorError, ShutdownManager
+from steersman_node.settings.pressure import ShutdownPeriods
 from tests.unit.node.pods.containers import reboot, running
 
 CRITICAL = 2_000_000_000

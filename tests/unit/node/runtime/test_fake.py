@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from node.runtime.interface import (
+from steersman.clock import ManualClock
+from steersman_node.runtime.interface import (
     ERR_IMAGE_PULL,
     ContainerKey,
     ContainerSpec,
@@ -15,7 +16,6 @@ from node.runtime.interface import (
     RuntimeFailure,
     SandboxSpec,
 )
-from steersman.clock import ManualClock
 from tests.support.fake_runtime import FakeRuntime
 
 

@@ -1,10 +1,10 @@
 """The container option `files` changes only a container's own copies."""
 
-from node.runtime.containers import fileaccess
-from node.runtime.interface import Mount
 from steersman.types import Pod
 from steersman_common.kubelet.volumemounts import resolve_mounts
 from steersman_common.pods.containeroptions import FileAccess
+from steersman_node.runtime.containers import fileaccess
+from steersman_node.runtime.interface import Mount
 
 VOLUMES = [
     {"name": "secret", "secret": {"secretName": "s"}},

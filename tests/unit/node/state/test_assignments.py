@@ -4,11 +4,11 @@ from typing import Any
 
 import msgspec
 
-from node.state.assignments import Assignments, Kill, ReportGone, Start, Update, plan
 from steersman.types import Pod
 from steersman.types.proxy import PORTS
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_node.state.assignments import Assignments, Kill, ReportGone, Start, Update, plan
 
 
 def event(kind: str, document: dict[str, Any], what: int = pb.WatchEvent.ADDED) -> pb.WatchEvent:

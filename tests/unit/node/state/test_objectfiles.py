@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
-from node.state.objectfiles import ObjectFiles
+from steersman_node.state.objectfiles import ObjectFiles
 from tests.unit.node.conftest import FakeMounts, at_once, settle
 
 

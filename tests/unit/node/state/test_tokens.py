@@ -10,13 +10,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from node.host import mounts
-from node.podspec.surroundings import Surroundings
-from node.state.tokens import ServiceAccountTokens, TokenError, times
 from steersman._wallclock import CHECK_S
 from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.payload import payload
+from steersman_node.host import mounts
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.state.tokens import ServiceAccountTokens, TokenError, times
 from tests.support.hostclock import HostClock
 
 SOURCE = {"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}
@@ -125,7 +125,7 @@ def test_only_the_pod_may_read_its_token_where_it_says_who_it_is(pod, context, c
 async def test_an_fs_group_may_read_the_token_too(node, pod, leader, monkeypatch):
     owners = []
     monkeypatch.setattr(
-        "node.volumes.pods.atomicwriter.os.chown",
+        "steersman_node.volumes.pods.atomicwriter.os.chown",
         lambda path, user, group: owners.append((Path(path).name, user, group)),
     )
     await node.start(pod(volumes=VOLUMES, containers=[USER], securityContext={"runAsUser": 7, "fsGroup": 5}))

@@ -1,9 +1,9 @@
 """What an agent reports about the time since its last heartbeat."""
 
-from node.host.stalls import Stalls
-from node.status.absence import Absence
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from steersman_node.host.stalls import Stalls
+from steersman_node.status.absence import Absence
 
 
 def test_only_the_first_report_includes_stalls_during_the_start() -> None:

@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from control.registry.schemas import Schema, published
-from node.settings.pressure import PressureSettings
-from node.settings.registration import Registration
-from node.status.nodestatus import HostFacts, NodeStatus
 from steersman.types import Pod
 from steersman_common.kubelet.devices import Allocation, Settings
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, ProcessUser, Running, Terminated, Waiting
 from steersman_common.kubelet.status import pod_status
+from steersman_control.registry.schemas import Schema, published
+from steersman_node.settings.pressure import PressureSettings
+from steersman_node.settings.registration import Registration
+from steersman_node.status.nodestatus import HostFacts, NodeStatus
 from tests.unit.node.conftest import make_pod
 
 NOW = "2026-01-01T00:00:00Z"

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.interface import ConnectionChanged
-from node.status import updater
+from steersman_node.runtime.interface import ConnectionChanged
+from steersman_node.status import updater
 from tests.unit.node.sabotage import Node, Trap
 
 

@@ -10,16 +10,16 @@ import jwt
 import msgspec
 import pytest
 
-from node.host.isolation import in_thread
-from node.state.tokens import TokenError
-from node.volumes.csi import manager as csi_manager
-from node.volumes.csi.manager import CSIManager
-from node.volumes.csi.records import Records, Target, VolumeRecord
-from node.volumes.plugin import NotReadyYetError
 from steersman.clock import ManualClock
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.sources import ConfigError
+from steersman_node.host.isolation import in_thread
+from steersman_node.state.tokens import TokenError
+from steersman_node.volumes.csi import manager as csi_manager
+from steersman_node.volumes.csi.manager import CSIManager
+from steersman_node.volumes.csi.records import Records, Target, VolumeRecord
+from steersman_node.volumes.plugin import NotReadyYetError
 from tests.support.patience import until
 
 

@@ -7,7 +7,7 @@ from typing import Literal
 
 import msgspec
 
-from node.volumes.csi.records import Records, Target
+from steersman_node.volumes.csi.records import Records, Target
 
 Step = Literal["", "begun", "done"]
 

@@ -8,15 +8,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from node.volumes.docker import engines, writers
-from node.volumes.docker.containers import Container, Mount
-from node.volumes.docker.engines import Engine
-from node.volumes.docker.survey import HostData
-from node.volumes.docker.writers import Place, Sandbox, Writers
-from node.volumes.files.fingerprint import lasting_fingerprint
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.nodes.inspections import SurveyData
 from steersman_common.volumes.hostdata import DockerData
+from steersman_node.volumes.docker import engines, writers
+from steersman_node.volumes.docker.containers import Container, Mount
+from steersman_node.volumes.docker.engines import Engine
+from steersman_node.volumes.docker.survey import HostData
+from steersman_node.volumes.docker.writers import Place, Sandbox, Writers
+from steersman_node.volumes.files.fingerprint import lasting_fingerprint
 
 ID = "a" * 64
 # /srv is a bind mount of a directory on a second disk, and a third disk is mounted inside the project's data.

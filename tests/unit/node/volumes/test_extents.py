@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.volumes.files.extents import OTHERS, SHARED, Extent, bytes_by_holders
+from steersman_node.volumes.files.extents import OTHERS, SHARED, Extent, bytes_by_holders
 
 
 @pytest.mark.parametrize(

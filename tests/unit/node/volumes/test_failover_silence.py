@@ -1,8 +1,8 @@
 """What a failover copy's node reports when the volume's node does not answer."""
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.failover.silence import Silence
 from steersman_common.volumes import failover, local
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.failover.silence import Silence
 
 COPY = failover.FailoverCopy("pvc", "/pvc", "epoch", 1, "2027-01-01T00:00:00Z")
 

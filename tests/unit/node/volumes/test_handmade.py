@@ -4,15 +4,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.records import inventory, pathusers, staging
-from node.volumes.sources import handmade
-from node.volumes.trash import erasure
-from node.volumes.upkeep import preparation
 from steersman.types import Pod
 from steersman_common.gate.erasing import PathUser
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import TrashedVolume
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.records import inventory, pathusers, staging
+from steersman_node.volumes.sources import handmade
+from steersman_node.volumes.trash import erasure
+from steersman_node.volumes.upkeep import preparation
 
 NAME = "pvc-00000001-0000-0000-0000-000000000000"
 

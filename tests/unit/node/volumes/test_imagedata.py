@@ -5,7 +5,7 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as st
 
-from node.volumes.copying import imagedata
+from steersman_node.volumes.copying import imagedata
 
 
 @st.composite

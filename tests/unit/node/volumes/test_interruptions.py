@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from node.podspec.surroundings import Surroundings
-from node.volumes.pods import atomicwriter
-from node.volumes.pods.atomicwriter import write_payload
-from node.volumes.pods.volumes import Volumes
 from steersman.types import Pod, Secret
 from steersman_common.kubelet.payload import File
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.volumes.pods import atomicwriter
+from steersman_node.volumes.pods.atomicwriter import write_payload
+from steersman_node.volumes.pods.volumes import Volumes
 from tests.unit.node.conftest import make_pod
 
 SECRET = Secret.from_dict({"metadata": {"name": "login", "namespace": "default"}, "data": {"key": "eA=="}})

@@ -1,6 +1,6 @@
 import weakref
 
-from node.volumes.csi.records import Records
+from steersman_node.volumes.csi.records import Records
 
 
 def test_a_volumes_lock_exists_only_while_it_is_in_use(tmp_path):

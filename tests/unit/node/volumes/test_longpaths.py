@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from node.volumes.files.longpaths import LongPaths
+from steersman_node.volumes.files.longpaths import LongPaths
 
 
 def archive_with(sizes: list[int], records: dict[str, str]) -> bytes:

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from node.volumes.diskimages.btrfs import MIN_RESIZE_BYTES
-from node.volumes.margins.compaction import is_worthwhile
-from node.volumes.margins.planning import MARGIN, STEP, Facts, Plan, missing, plan
+from steersman_node.volumes.diskimages.btrfs import MIN_RESIZE_BYTES
+from steersman_node.volumes.margins.compaction import is_worthwhile
+from steersman_node.volumes.margins.planning import MARGIN, STEP, Facts, Plan, missing, plan
 
 MIB, GIB = 1 << 20, 1 << 30
 IMAGE = 26 * GIB

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.volumes.diskimages import btrfs
+from steersman_node.volumes.diskimages import btrfs
 
 DISTURBED = OSError("mkfs.btrfs: ERROR: cannot check mount status of a.img: No such device or address")
 

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.plugin import VolumeUse
-from node.volumes.sources import nfs, podmounts
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.sources import nfs, podmounts
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 import os
 
-from node.volumes.files.ownership import give_to_group
+from steersman_node.volumes.files.ownership import give_to_group
 
 
 def test_fs_group_changes_a_volumes_files_and_follows_no_links(tmp_path):

@@ -9,17 +9,17 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.files import quota
-from node.volumes.plugin import VolumeUse
-from node.volumes.sources.hostpath import HostPathPlugin
-from node.volumes.space.room import Room
-from node.volumes.trash import erasure
-from node.volumes.upkeep import preparation
-from node.volumes.upkeep.provisioner import ProvisionedVolumes
 from steersman.clock import ManualClock
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import COPY_OF, MOVING_TO, PROVISIONED_BY, PROVISIONER, name_on_node
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.files import quota
+from steersman_node.volumes.plugin import VolumeUse
+from steersman_node.volumes.sources.hostpath import HostPathPlugin
+from steersman_node.volumes.space.room import Room
+from steersman_node.volumes.trash import erasure
+from steersman_node.volumes.upkeep import preparation
+from steersman_node.volumes.upkeep.provisioner import ProvisionedVolumes
 
 
 def made_for_a_claim(path: Path, policy: str = "Delete", **annotations: str) -> PersistentVolume:
@@ -106,7 +106,7 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
 async def test_a_new_volume_is_reported_while_another_one_is_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node.volumes.upkeep.provisioner.to_delete", lambda one: one.name == "pvc-1")
+    monkeypatch.setattr("steersman_node.volumes.upkeep.provisioner.to_delete", lambda one: one.name == "pvc-1")
     volumes, reported, deleting = {"pvc-1": made_for_a_claim(tmp_path / "pvc-1")}, list[list[str]](), asyncio.Event()
 
     async def hangs(*_: object) -> None:

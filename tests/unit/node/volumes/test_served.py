@@ -10,17 +10,17 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.podspec.surroundings import Surroundings
-from node.runtime.interface import Device
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.interface import VolumeError
-from node.volumes.plugin import VolumePlugin, VolumeUse
-from node.volumes.pods.volumes import Volumes
-from node.volumes.sources import hostpath
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.volumemounts import resolve_mounts
 from steersman_common.volumes.data import SWAPPING
+from steersman_node.podspec.surroundings import Surroundings
+from steersman_node.runtime.interface import Device
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.interface import VolumeError
+from steersman_node.volumes.plugin import VolumePlugin, VolumeUse
+from steersman_node.volumes.pods.volumes import Volumes
+from steersman_node.volumes.sources import hostpath
 from tests.support.patience import PATIENCE_S
 
 

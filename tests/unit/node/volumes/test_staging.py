@@ -1,7 +1,7 @@
 import pytest
 
-from node.volumes.copying import freezing
-from node.volumes.records import staging
+from steersman_node.volumes.copying import freezing
+from steersman_node.volumes.records import staging
 
 
 @pytest.mark.parametrize("text", ["", "\0\0\0\0", "{parent}"])

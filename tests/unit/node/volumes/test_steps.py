@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from node.volumes.transfer.changes import Inode
-from node.volumes.transfer.steps import Need, NoStepsError, plan
+from steersman_node.volumes.transfer.changes import Inode
+from steersman_node.volumes.transfer.steps import Need, NoStepsError, plan
 
 MAX_BYTES = 1000
 

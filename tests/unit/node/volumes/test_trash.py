@@ -11,15 +11,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.host import mounts
-from node.state.persistentvolumes import PersistentVolume
-from node.volumes.diskimages import diskimage
-from node.volumes.files import extents
-from node.volumes.records import lineage, provisioned, replaced
-from node.volumes.space import trashfiles
-from node.volumes.space.room import FREEING_S, STALLED_S, Room
-from node.volumes.trash import erasure as erasure_code
-from node.volumes.trash.trash import SETTLE_S, TICK_S, Trash
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
@@ -27,6 +18,15 @@ from steersman_common.volumes import local
 from steersman_common.volumes.data import deletion_claim
 from steersman_common.volumes.lineage import Lineage
 from steersman_common.volumes.trash import RESTORED_FROM, TrashedVolume
+from steersman_node.host import mounts
+from steersman_node.state.persistentvolumes import PersistentVolume
+from steersman_node.volumes.diskimages import diskimage
+from steersman_node.volumes.files import extents
+from steersman_node.volumes.records import lineage, provisioned, replaced
+from steersman_node.volumes.space import trashfiles
+from steersman_node.volumes.space.room import FREEING_S, STALLED_S, Room
+from steersman_node.volumes.trash import erasure as erasure_code
+from steersman_node.volumes.trash.trash import SETTLE_S, TICK_S, Trash
 
 MIB = 1 << 20
 CLAIM = {"kind": "PersistentVolumeClaim", "namespace": "shop", "name": "db", "uid": "c"}

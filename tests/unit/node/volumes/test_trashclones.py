@@ -2,9 +2,9 @@
 
 import pytest
 
-from node.volumes.files.extents import OTHERS
-from node.volumes.space.trashclones import Joint, Usage, freeable
-from node.volumes.trash.trashshares import Entry, choose, for_full_disk, guaranteed
+from steersman_node.volumes.files.extents import OTHERS
+from steersman_node.volumes.space.trashclones import Joint, Usage, freeable
+from steersman_node.volumes.trash.trashshares import Entry, choose, for_full_disk, guaranteed
 
 MIB = 1 << 20
 JOINT = frozenset({Joint(frozenset("ab"), 30)})

@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.volumes.trash.trashshares import Entry, choose, for_full_disk, guaranteed
+from steersman_node.volumes.trash.trashshares import Entry, choose, for_full_disk, guaranteed
 
 
 def entries_of(text):

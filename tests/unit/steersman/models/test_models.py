@@ -12,11 +12,11 @@ from importlib import import_module
 
 import pytest
 
-from control.api.pythonpolicies.definition import definition
-from control.ingress.gateway.definitions import definitions
-from control.registry import REGISTRY
 from steersman import models as m
 from steersman.models._fields import split
+from steersman_control.api.pythonpolicies.definition import definition
+from steersman_control.ingress.gateway.definitions import definitions
+from steersman_control.registry import REGISTRY
 from tests.support.roundtrip import classes_of, read_every_field
 
 POD = {

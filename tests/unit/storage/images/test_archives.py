@@ -7,8 +7,8 @@ import tarfile
 import pytest
 import zstandard
 
-from lab import images
 from steersman_common.images.reference import parse
+from steersman_lab import images
 from steersman_storage.images.archives import ArchiveWriter, opened
 
 LAYER = b"the files"

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from control.ca.certificates import CertificateAuthority
 from steersman import config, kubeconfig
 from steersman.clock import SystemClock
 from steersman_cli.framework.session import Session
 from steersman_cli.main import run
+from steersman_control.ca.certificates import CertificateAuthority
 
 
 def cluster(name, ca_name="steersman-ca"):

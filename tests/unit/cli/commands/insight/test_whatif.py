@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import click
 import pytest
 
-from control.registry import REGISTRY
-from control.simulation import forecast as forecasts
 from steersman.v1 import objects_pb2, simulation_pb2
 from steersman_cli.commands.insight.whatif import forecast_rows, lines_of, whatif
 from steersman_cli.main import steer
+from steersman_control.registry import REGISTRY
+from steersman_control.simulation import forecast as forecasts
 
 Thing = simulation_pb2.Forecast.Thing
 

@@ -4,8 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.audit.policy import METADATA, NONE, RECEIVED, REQUEST, REQUEST_RESPONSE, Attributes, read_policy
-from control.ca.identity import Caller
+from steersman_control.api.audit.policy import (
+    METADATA,
+    NONE,
+    RECEIVED,
+    REQUEST,
+    REQUEST_RESPONSE,
+    Attributes,
+    read_policy,
+)
+from steersman_control.ca.identity import Caller
 
 ANN = Caller("ann", frozenset(("dev", "system:authenticated")))
 

@@ -8,14 +8,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.api.audit import Attributes, Auditor, annotate, note_request, read_policy
-from control.api.audit.messages import OBJECT_METHODS, attributes_of
-from control.api.methods import Method, method_of
-from control.ca.identity import Caller
-from control.registry import REGISTRY
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.v1 import cluster_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.audit import Attributes, Auditor, annotate, note_request, read_policy
+from steersman_control.api.audit.messages import OBJECT_METHODS, attributes_of
+from steersman_control.api.methods import Method, method_of
+from steersman_control.ca.identity import Caller
+from steersman_control.registry import REGISTRY
 
 ANN = Caller("ann", frozenset(("dev",)), uid="7", extra={"k": ("v",)})
 CREATE = Attributes(

@@ -6,7 +6,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from control.ca.identity import holder_of
+from steersman_control.ca.identity import holder_of
 
 
 def test_the_uid_comes_from_kubernetes_attribute_in_the_subject():

@@ -2,12 +2,12 @@
 
 import pytest
 
-from control.api.authentication.impersonation import impersonated
-from control.api.authorization import Access
-from control.api.authorization.notation import rules
-from control.api.authorization.rules import allows
-from control.ca.identity import service_account
 from steersman import ApiError
+from steersman_control.api.authentication.impersonation import impersonated
+from steersman_control.api.authorization import Access
+from steersman_control.api.authorization.notation import rules
+from steersman_control.api.authorization.rules import allows
+from steersman_control.ca.identity import service_account
 
 GROUP = "authentication.k8s.io"
 DAEMON = service_account("ops", "daemon", extra={"authentication.kubernetes.io/node-name": ("n1",)})

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.authentication.impersonation import impersonated, is_requested, parse_headers, required_access
-from control.api.authorization import Access
-from control.ca.identity import AUTHENTICATED, Caller
 from steersman import ApiError
+from steersman_control.api.authentication.impersonation import (
+    impersonated,
+    is_requested,
+    parse_headers,
+    required_access,
+)
+from steersman_control.api.authorization import Access
+from steersman_control.ca.identity import AUTHENTICATED, Caller
 
 ALICE = Caller("alice", frozenset((AUTHENTICATED, "dev")), uid="1", extra={"k": ("v",)})
 

@@ -10,10 +10,10 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from control.api.authentication.oidc import REFETCH_S, Oidc, OidcError, _Fetcher
-from control.ca.service_account_keys import ServiceAccountKeys
-from control.config.member import ConfigError, OidcConfig
 from steersman.clock import ManualClock
+from steersman_control.api.authentication.oidc import REFETCH_S, Oidc, OidcError, _Fetcher
+from steersman_control.ca.service_account_keys import ServiceAccountKeys
+from steersman_control.config.member import ConfigError, OidcConfig
 
 ISSUER = "https://login.example.org"
 FIRST, SECOND = (ServiceAccountKeys(rsa.generate_private_key(65537, 2048)) for _ in range(2))

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.api.authentication.revocation import Revocations
-from control.ca.identity import Caller
-from control.ca.users import UserRecord, UserRecords
 from steersman import ApiError
+from steersman_control.api.authentication.revocation import Revocations
+from steersman_control.ca.identity import Caller
+from steersman_control.ca.users import UserRecord, UserRecords
 
 
 async def test_the_first_request_waits_for_missed_revocations(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:

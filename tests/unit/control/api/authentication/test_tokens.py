@@ -8,20 +8,20 @@ import jwt
 import msgspec
 import pytest
 
-from control.api.authentication import Authenticator
-from control.api.authentication.authenticator import CredentialError, bearer
-from control.api.authentication.service_accounts import Reference, ServiceAccountTokens
-from control.api.authentication.token_requests import TokenRequests
-from control.api.authentication.tokens import BootstrapTokens, StaticTokens, parse
-from control.ca import service_account_keys
-from control.ca.certificates import CertificateAuthority
-from control.ca.identity import AUTHENTICATED
-from control.ca.service_account_keys import ServiceAccountKeys, UnknownKeyError
-from control.ca.tokens import JoinTokens
-from control.store.interface import Delete, Put, Txn
-from control.store.local import LocalStore
 from steersman import ApiError
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.api.authentication import Authenticator
+from steersman_control.api.authentication.authenticator import CredentialError, bearer
+from steersman_control.api.authentication.service_accounts import Reference, ServiceAccountTokens
+from steersman_control.api.authentication.token_requests import TokenRequests
+from steersman_control.api.authentication.tokens import BootstrapTokens, StaticTokens, parse
+from steersman_control.ca import service_account_keys
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_control.ca.identity import AUTHENTICATED
+from steersman_control.ca.service_account_keys import ServiceAccountKeys, UnknownKeyError
+from steersman_control.ca.tokens import JoinTokens
+from steersman_control.store.interface import Delete, Put, Txn
+from steersman_control.store.local import LocalStore
 
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 PEM = CertificateAuthority.create(ManualClock())[1].key

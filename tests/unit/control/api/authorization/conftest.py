@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from control.ca.identity import AUTHENTICATED, Caller
-from control.registry.kinds.rbac import GROUP
+from steersman_control.ca.identity import AUTHENTICATED, Caller
+from steersman_control.registry.kinds.rbac import GROUP
 
 API = f"{GROUP}/v1"
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, forwarded_metadata, member
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, forwarded_metadata, member
 
 ALICE = Caller("alice", frozenset(("dev", AUTHENTICATED)))
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.api.authorization import Access
-from control.api.authorization.authorizer import ClusterAuthorizer
-from control.ca.identity import Caller
-from control.registry import REGISTRY
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.authorization import Access
+from steersman_control.api.authorization.authorizer import ClusterAuthorizer
+from steersman_control.ca.identity import Caller
+from steersman_control.registry import REGISTRY
 
 POD = pb.Type(api_version="v1", kind="Pod")
 CONFIG_MAP = pb.Type(api_version="v1", kind="ConfigMap")

@@ -6,13 +6,13 @@ import datetime as dt
 
 import pytest
 
-from control.api.authorization import Access, default_roles, reconcile
-from control.api.authorization.reconcile import ensure
-from control.api.authorization.rules import allows
-from control.ca.identity import ACCOUNT_PREFIX, AUTHENTICATED, Caller, member
-from control.controllers.auth import clusterroleaggregation
-from control.views.kinds import AggregationRule, ClusterRole
 from steersman.types.meta import LabelSelector, ObjectMeta
+from steersman_control.api.authorization import Access, default_roles, reconcile
+from steersman_control.api.authorization.reconcile import ensure
+from steersman_control.api.authorization.rules import allows
+from steersman_control.ca.identity import ACCOUNT_PREFIX, AUTHENTICATED, Caller, member
+from steersman_control.controllers.auth import clusterroleaggregation
+from steersman_control.views.kinds import AggregationRule, ClusterRole
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 

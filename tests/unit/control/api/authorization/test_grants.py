@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.authorization import Access, escalation
-from control.api.authorization.access import denied
-from control.api.authorization.rules import Rule, rights_in
-from control.api.authorization.trash import access_to_claims
-from control.ca.identity import NODES
-from control.registry import REGISTRY
-from control.registry.kinds.rbac import GROUP
 from steersman import ApiError
 from steersman_common.volumes import trash
+from steersman_control.api.authorization import Access, escalation
+from steersman_control.api.authorization.access import denied
+from steersman_control.api.authorization.rules import Rule, rights_in
+from steersman_control.api.authorization.trash import access_to_claims
+from steersman_control.ca.identity import NODES
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.kinds.rbac import GROUP
 
 ANN = {"kind": "User", "name": "ann"}
 SECRETS = [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]

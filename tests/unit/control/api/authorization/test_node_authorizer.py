@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from control.api.authorization import Access
-from control.api.authorization.node_authorizer import references
-from control.ca.identity import AUTHENTICATED, NODES, Caller
 from steersman import ApiError
 from steersman_common.images import namespaces
+from steersman_control.api.authorization import Access
+from steersman_control.api.authorization.node_authorizer import references
+from steersman_control.ca.identity import AUTHENTICATED, NODES, Caller
 
 AGENT = Caller("system:node:n1", frozenset((NODES, AUTHENTICATED)))
 CLAIMED = {"claimRef": {"namespace": "default", "name": "data"}}

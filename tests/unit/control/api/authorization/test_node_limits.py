@@ -8,13 +8,13 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from control.admission import CREATE, DELETE, UPDATE, Request, noderestriction
-from control.api.authentication.token_requests import TokenRequests
-from control.api.authorization import Access
-from control.ca.identity import AUTHENTICATED, NODES, Caller
-from control.registry import REGISTRY
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.admission import CREATE, DELETE, UPDATE, Request, noderestriction
+from steersman_control.api.authentication.token_requests import TokenRequests
+from steersman_control.api.authorization import Access
+from steersman_control.ca.identity import AUTHENTICATED, NODES, Caller
+from steersman_control.registry import REGISTRY
 
 AGENT = Caller("system:node:n1", frozenset((NODES, AUTHENTICATED)))
 DEVICES = "resource.k8s.io"

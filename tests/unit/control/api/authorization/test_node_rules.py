@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.api.authorization import Access, kubelet
-from control.api.authorization.node_authorizer import NodeAuthorizer
+from steersman_control.api.authorization import Access, kubelet
+from steersman_control.api.authorization.node_authorizer import NodeAuthorizer
 from tests.support.objects import pod
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")

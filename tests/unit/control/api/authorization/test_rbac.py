@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from control.api.authorization import Access
-from control.ca.identity import Caller
-from control.store.interface import Put, Txn
-from control.store.watch import BUFFER_EVENTS
 from steersman import ApiError
+from steersman_control.api.authorization import Access
+from steersman_control.ca.identity import Caller
+from steersman_control.store.interface import Put, Txn
+from steersman_control.store.watch import BUFFER_EVENTS
 
 USER, GROUP_SUBJECT = {"kind": "User", "name": "ann"}, {"kind": "Group", "name": "dev"}
 ACCOUNT = {"kind": "ServiceAccount", "namespace": "ops", "name": "bot"}

@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api.authorization import default_roles, reconcile
 from steersman import ApiError
+from steersman_control.api.authorization import default_roles, reconcile
 
 RBAC = "rbac.authorization.k8s.io"
 LABELS = {"kubernetes.io/bootstrapping": "rbac-defaults"}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.authorization import Access, reviews
-from control.ca.identity import NODES, Caller
 from steersman import ApiError
+from steersman_control.api.authorization import Access, reviews
+from steersman_control.ca.identity import NODES, Caller
 
 ANN = {"kind": "User", "name": "ann"}
 PODS = {"verb": "get", "resource": "pods", "namespace": "default"}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.api.authorization import reviews
 from steersman import ApiError
+from steersman_control.api.authorization import reviews
 
 PODS = {"verb": "get", "resource": "pods", "namespace": "default"}
 METRICS = {"verb": "get", "path": "/metrics"}

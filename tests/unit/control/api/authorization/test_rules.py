@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.authorization.access import Access
-from control.api.authorization.rules import EVERYTHING, Rule, allows, compact, missing
+from steersman_control.api.authorization.access import Access
+from steersman_control.api.authorization.rules import EVERYTHING, Rule, allows, compact, missing
 
 
 def rule(verbs: str, groups: str = "", resources: str = "", names: str = "") -> Rule:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from control.api.authorization import signers
-from control.registry.kinds.certificates import CERTIFICATE_SIGNING_REQUESTS, GROUP
 from steersman import ApiError
+from steersman_control.api.authorization import signers
+from steersman_control.registry.kinds.certificates import CERTIFICATE_SIGNING_REQUESTS, GROUP
 
 
 @pytest.mark.parametrize("granted", ["example.com/web", "example.com/*"])

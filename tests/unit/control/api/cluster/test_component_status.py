@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from control.api.cluster.component_status import ComponentStatuses
-from control.api.selection import Selection
-from control.registry.kinds.events import COMPONENT_STATUSES
-from control.store.interface import NoLeaderError
 from steersman.errors import ApiError
+from steersman_control.api.cluster.component_status import ComponentStatuses
+from steersman_control.api.selection import Selection
+from steersman_control.registry.kinds.events import COMPONENT_STATUSES
+from steersman_control.store.interface import NoLeaderError
 
 
 def everything() -> Selection:

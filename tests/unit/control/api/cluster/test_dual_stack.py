@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from control.api.cluster.pod_ranges import PodRangeHandlers
-from control.config import networkflags
-from control.controllers.network.addresspool import parse_pool
-from control.ranges import dualstack
 from steersman import ApiError
 from steersman.v1.cluster_pb2 import Ipv6Ranges
+from steersman_control.api.cluster.pod_ranges import PodRangeHandlers
+from steersman_control.config import networkflags
+from steersman_control.controllers.network.addresspool import parse_pool
+from steersman_control.ranges import dualstack
 from tests.unit.control.api.conftest import node, with_network
 
 

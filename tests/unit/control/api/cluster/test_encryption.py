@@ -6,7 +6,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from control.api.cluster.encryption import (
+from steersman.clock import ManualClock
+from steersman.errors import ApiError
+from steersman.v1 import encryption_pb2 as pb
+from steersman_control.api.cluster.encryption import (
     REPORTS_PREFIX,
     ROTATION_KEY,
     EncryptionHandlers,
@@ -15,15 +18,12 @@ from control.api.cluster.encryption import (
     droppable,
     in_use,
 )
-from control.ca.certificates import CertificateError
-from control.ca.identity import member
-from control.raft.interface import MemberStatus, RaftStatus
-from control.store.encryption import MAGIC, EncryptionKey, key_ids_on_disk
-from control.store.interface import Put, Txn
-from control.store.local import LocalStore
-from steersman.clock import ManualClock
-from steersman.errors import ApiError
-from steersman.v1 import encryption_pb2 as pb
+from steersman_control.ca.certificates import CertificateError
+from steersman_control.ca.identity import member
+from steersman_control.raft.interface import MemberStatus, RaftStatus
+from steersman_control.store.encryption import MAGIC, EncryptionKey, key_ids_on_disk
+from steersman_control.store.interface import Put, Txn
+from steersman_control.store.local import LocalStore
 from tests.unit.control.api.conftest import ApiUnderTest
 
 OLD, NEW = EncryptionKey(b"o" * 32), EncryptionKey(b"n" * 32)

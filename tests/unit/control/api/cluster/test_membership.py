@@ -7,16 +7,16 @@ import socket
 
 import pytest
 
-from control.api.cluster.members import PREFIX, MemberAddresses, Members
-from control.api.cluster.membership import MembershipHandlers, promotion_refusal, removal_refusal
-from control.api.context import ApiContext
-from control.api.leadership import Leadership
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.raft.interface import MembershipBusyError, MemberStatus, NotLeaderError, RaftStatus
-from control.store.local import LocalStore
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
+from steersman_control.api.cluster.members import PREFIX, MemberAddresses, Members
+from steersman_control.api.cluster.membership import MembershipHandlers, promotion_refusal, removal_refusal
+from steersman_control.api.context import ApiContext
+from steersman_control.api.leadership import Leadership
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.raft.interface import MembershipBusyError, MemberStatus, NotLeaderError, RaftStatus
+from steersman_control.store.local import LocalStore
 
 ADMIN = Caller("admin", frozenset((MASTERS, AUTHENTICATED)))
 
@@ -176,7 +176,7 @@ async def test_nonsense_is_refused_before_it_is_in_the_log(handlers, raft, name,
 
 
 async def test_the_leader_tests_the_ports_of_a_member(handlers, members, monkeypatch):
-    monkeypatch.setattr("control.api.cluster.members.BOOTSTRAP_PORT_OFFSET", 0)
+    monkeypatch.setattr("steersman_control.api.cluster.members.BOOTSTRAP_PORT_OFFSET", 0)
     with socket.create_server(("127.0.0.1", 0)) as listening, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         grpc, rest = (f"127.0.0.1:{server.getsockname()[1]}" for server in (listening, closed))

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.cluster.pod_ranges import PodRangeHandlers
-from control.controllers.network.addresspool import parse_pool
 from steersman import ApiError
 from steersman.v1.cluster_pb2 import ListPodRangesRequest, PodRangeRequest
+from steersman_control.api.cluster.pod_ranges import PodRangeHandlers
+from steersman_control.controllers.network.addresspool import parse_pool
 from tests.unit.control.api.conftest import node, with_network
 
 ADDED = PodRangeRequest(cidr="10.9.0.0/23")

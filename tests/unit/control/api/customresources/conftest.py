@@ -8,18 +8,18 @@ from typing import Any
 
 import pytest
 
-from control.api.context import ApiContext
-from control.api.customresources.controller import DefinitionController
-from control.api.customresources.serving import CustomResources
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.registry import REGISTRY
-from control.registry.documents import condition
-from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.api.context import ApiContext
+from steersman_control.api.customresources.controller import DefinitionController
+from steersman_control.api.customresources.serving import CustomResources
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.documents import condition
+from steersman_control.store.local import LocalStore
 from tests.support.patience import PATIENCE_S
 
 CRD, CRON = "apiextensions.k8s.io/v1/CustomResourceDefinition", "stable.example.com/v1/CronTab"

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from control import registry
-from control.api.customresources.serving import CustomResources
-from control.controllers.framework.informers import Informers
-from control.store.interface import Txn, TxnResult
 from steersman import ApiError
 from steersman.clock import SeededEntropy
+from steersman_control import registry
+from steersman_control.api.customresources.serving import CustomResources
+from steersman_control.controllers.framework.informers import Informers
+from steersman_control.store.interface import Txn, TxnResult
 from tests.support.patience import PATIENCE_S
 from tests.unit.control.api.customresources.conftest import CRD, CRON, CustomResourceApi, cron_tab, definition
 

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from control.api.customresources.controller import DefinitionController
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.registry.documents import condition
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.customresources.controller import DefinitionController
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
+from steersman_control.registry.documents import condition
 from tests.support.patience import PATIENCE_S
 from tests.unit.control.api.customresources.conftest import CRD, CRON, CustomResourceApi, cron_tab, definition
 

@@ -7,17 +7,17 @@ import asyncio
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
-from control.api.context import ApiContext
-from control.api.flowcontrol import FlowControl, upkeep
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.api.requestinfo import request_info
-from control.ca import identity
-from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.errors import ApiError
+from steersman_control.api.context import ApiContext
+from steersman_control.api.flowcontrol import FlowControl, upkeep
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.local import LocalTransport
+from steersman_control.api.requestinfo import request_info
+from steersman_control.ca import identity
+from steersman_control.store.local import LocalStore
 
 ALICE = identity.from_certificate("alice", ["dev"])
 PODS = request_info("/api/v1/namespaces/default/pods")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from control.api.flowcontrol.levels import Flow, PriorityLevels, Tally
 from steersman.clock import ManualClock
+from steersman_control.api.flowcontrol.levels import Flow, PriorityLevels, Tally
 
 
 def level(name, shares, lendable=0, **queuing):

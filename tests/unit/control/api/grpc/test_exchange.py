@@ -12,14 +12,14 @@ import grpc.aio
 import pytest
 from prometheus_client import CollectorRegistry
 
-from control.api.audit import Auditor, read_policy
-from control.api.flowcontrol import FlowControl
-from control.ca import identity
-from control.store.local import LocalStore
-from control.transport import rpc
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.errors import DETAILS_KEY, ApiError, Cause
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.audit import Auditor, read_policy
+from steersman_control.api.flowcontrol import FlowControl
+from steersman_control.ca import identity
+from steersman_control.store.local import LocalStore
+from steersman_control.transport import rpc
 from tests.support.chain import grpc_chain
 
 OBJECTS = pb.DESCRIPTOR.services_by_name["Objects"]

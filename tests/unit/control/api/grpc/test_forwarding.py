@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.grpc.forwarding import LeaderClient
-from control.api.grpc.forwarding_client import BrokenError
-from control.api.leadership import Leadership
-from control.ca.identity import AUTHENTICATED, Caller
-from control.raft.interface import LeaderState
 from steersman import ApiError
 from steersman.clock import SeededEntropy, SystemClock
 from steersman.errors import unavailable
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.grpc.forwarding import LeaderClient
+from steersman_control.api.grpc.forwarding_client import BrokenError
+from steersman_control.api.leadership import Leadership
+from steersman_control.ca.identity import AUTHENTICATED, Caller
+from steersman_control.raft.interface import LeaderState
 from tests.support.patience import PATIENCE_S
 
 ALICE = Caller("alice", frozenset((AUTHENTICATED,)))
@@ -79,7 +79,7 @@ async def test_the_deadline_ends_it(leadership):
 
 
 async def test_a_member_that_knows_no_leader_does_not_keep_callers_from_others(leadership, monkeypatch):
-    monkeypatch.setattr("control.api.grpc.forwarding.LEADERLESS_S", 0.0)
+    monkeypatch.setattr("steersman_control.api.grpc.forwarding.LEADERLESS_S", 0.0)
     leadership.update(LeaderState("", 4, is_self=False))
     link = Link(leadership, *[unavailable("no leader")] * 100)
     with pytest.raises(ApiError, match="no leader"):

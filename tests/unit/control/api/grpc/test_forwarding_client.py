@@ -11,15 +11,15 @@ import grpc.aio
 import msgspec
 import pytest
 
-from control.api.grpc import forwarding_client
-from control.api.grpc.draining import Writes
-from control.api.grpc.forwarding_client import FULL_BATCH_SIZE, BrokenError, ForwardingClient
-from control.api.grpc.forwarding_server import ForwardingServicer
-from control.ca.identity import AUTHENTICATED, MEMBERS, Caller
 from steersman import ApiError
 from steersman.clock import SystemClock
 from steersman.errors import Cause
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.grpc import forwarding_client
+from steersman_control.api.grpc.draining import Writes
+from steersman_control.api.grpc.forwarding_client import FULL_BATCH_SIZE, BrokenError, ForwardingClient
+from steersman_control.api.grpc.forwarding_server import ForwardingServicer
+from steersman_control.ca.identity import AUTHENTICATED, MEMBERS, Caller
 from tests.support.patience import PATIENCE_S
 
 ALICE = Caller(

@@ -2,11 +2,11 @@
 
 import pytest
 
-from control.api.grpc import stream_access
-from control.ca.identity import Caller
 from steersman import ApiError
 from steersman.v1.streams_pb2 import ExecStart, StreamFrame
 from steersman_common.wellknown import POD_SECURITY_ENFORCE
+from steersman_control.api.grpc import stream_access
+from steersman_control.ca.identity import Caller
 from tests.unit.control.api.webhooks.recording import Webhook, patching
 
 RBAC = "rbac.authorization.k8s.io"

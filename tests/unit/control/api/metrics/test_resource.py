@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from control.api.metrics import resource
-from control.autoscale.metrics_cache import MetricsCache
-from control.ca.identity import Caller
 from steersman import ApiError
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.metrics import resource
+from steersman_control.autoscale.metrics_cache import MetricsCache
+from steersman_control.ca.identity import Caller
 from tests.unit.control.api.conftest import ApiUnderTest
 
 PODS, NODES = "metrics.k8s.io/v1beta1/PodMetrics", "metrics.k8s.io/v1beta1/NodeMetrics"

@@ -7,18 +7,18 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
-from control.api.handlers import Handlers
-from node.host.isolation import in_thread
-from node.inspection.server import InspectionServer
-from node.keptlogs.files import Entry
-from node.keptlogs.store import KeptLogs
-from node.runtime.stdio.logs import frame, timestamp
-from node.state.assignments import Assignments
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import ExitStatus, StreamFrame
 from steersman_common.kubelet.streams import RefusedError
 from steersman_common.pods.keptlogs import KeptLog, KeptPod, Owner
+from steersman_control.api.handlers import Handlers
+from steersman_node.host.isolation import in_thread
+from steersman_node.inspection.server import InspectionServer
+from steersman_node.keptlogs.files import Entry
+from steersman_node.keptlogs.store import KeptLogs
+from steersman_node.runtime.stdio.logs import frame, timestamp
+from steersman_node.state.assignments import Assignments
 from tests.unit.control.api.conftest import ApiUnderTest, node
 
 

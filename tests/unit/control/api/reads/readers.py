@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from control.ca.identity import AUTHENTICATED, Caller
+from steersman_control.ca.identity import AUTHENTICATED, Caller
 from tests.unit.control.api.conftest import ApiUnderTest
 
 

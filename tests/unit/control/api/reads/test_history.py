@@ -2,11 +2,11 @@
 
 import pytest
 
-from control.ca.identity import Caller
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.types import ConfigMap
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.ca.identity import Caller
 from tests.unit.control.api.conftest import ApiUnderTest
 
 

@@ -5,8 +5,6 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from control.api.handlers import Handlers
-from control.ca.identity import AUTHENTICATED, Caller
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1.streams_pb2 import ExitStatus, StreamFrame
@@ -14,6 +12,8 @@ from steersman.version import VERSION
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.inspections import SurveyData
 from steersman_common.volumes.hostdata import Copy, Directory, DockerData, Findings, NodeFacts, Survey, VolumeFacts
+from steersman_control.api.handlers import Handlers
+from steersman_control.ca.identity import AUTHENTICATED, Caller
 from tests.unit.control.api.conftest import node
 from tests.unit.control.api.reads.readers import user_with
 

@@ -7,11 +7,11 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from control.api.reads import paging
-from control.api.selection import Selection
-from control.ca.identity import AUTHENTICATED, Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.reads import paging
+from steersman_control.api.selection import Selection
+from steersman_control.ca.identity import AUTHENTICATED, Caller
 from tests.unit.control.api.conftest import ApiUnderTest
 
 RBAC = "rbac.authorization.k8s.io"

@@ -9,13 +9,13 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from control.api import audit
-from control.ca.identity import AUTHENTICATED, Caller
 from steersman.answers import Detail
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.pods.keptlogs import MAX_LISTED, KeptPods, Owner
+from steersman_control.api import audit
+from steersman_control.ca.identity import AUTHENTICATED, Caller
 from tests.unit.control.api.conftest import WEB, ApiUnderTest
 from tests.unit.control.api.reads.keepingnodes import KeepingNodes
 from tests.unit.control.api.reads.readers import user_with

@@ -5,9 +5,9 @@ from unittest import mock
 
 import pytest
 
-from control.api.reads.logtails import log_tail
 from steersman.answers import LogReference
 from steersman.v1.streams_pb2 import StreamFrame
+from steersman_control.api.reads.logtails import log_tail
 
 
 @pytest.mark.parametrize("width", [10, 1000])

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.api.reads import paging
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.reads import paging
 
 
 async def test_a_get_hands_on_the_stored_bytes(api):

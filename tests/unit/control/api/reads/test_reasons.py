@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from control.ca.identity import AUTHENTICATED, Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.ca.identity import AUTHENTICATED, Caller
 from tests.unit.control.api.conftest import ApiUnderTest
 
 ROLE = {

@@ -7,9 +7,9 @@ from contextlib import aclosing
 
 import pytest
 
-from control.api.reads import objects
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.reads import objects
 from tests.support.patience import PATIENCE_S
 
 KINDS = pb.WatchEvent.Kind

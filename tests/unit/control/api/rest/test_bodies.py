@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.api.rest.bodies import json_of_yaml
 from steersman.errors import ApiError
+from steersman_control.api.rest.bodies import json_of_yaml
 
 TEXT = st.characters(codec="utf-8", exclude_categories=["C", "Z"])
 VALUES = st.recursive(

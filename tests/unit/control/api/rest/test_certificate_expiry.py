@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding
 from prometheus_client import CollectorRegistry
 
-from control.api.rest.certificate_expiry import CertificateExpiry
-from control.ca.certificates import CertificateAuthority
 from steersman.clock import SystemClock
+from steersman_control.api.rest.certificate_expiry import CertificateExpiry
+from steersman_control.ca.certificates import CertificateAuthority
 
 NAME = "apiserver_client_certificate_expiration_seconds"
 
@@ -67,7 +67,7 @@ def test_the_short_lived_certificate_of_a_scheduled_backup_is_not_counted() -> N
 
 
 def test_certificates_do_not_accumulate_without_scrapes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("control.api.rest.certificate_expiry.MAX_UNPARSED", 2)
+    monkeypatch.setattr("steersman_control.api.rest.certificate_expiry.MAX_UNPARSED", 2)
     clock, registry = SystemClock(), CollectorRegistry()
     authority, _ = CertificateAuthority.create(clock)
     expiry = CertificateExpiry(registry, clock)

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from multidict import CIMultiDict
 
-from control.api.rest.connection import REQUEST_BUFFER_BYTES, Connection
-from control.api.rest.outbox import MAX_HELD, Outbox
-from control.api.rest.request import Request
-from control.api.rest.responses import Response
+from steersman_control.api.rest.connection import REQUEST_BUFFER_BYTES, Connection
+from steersman_control.api.rest.outbox import MAX_HELD, Outbox
+from steersman_control.api.rest.request import Request
+from steersman_control.api.rest.responses import Response
 from tests.support.patience import until
 
 GET = b"GET /a?b=c HTTP/1.1\r\nHost: x\r\nAccept: application/json\r\n\r\n"

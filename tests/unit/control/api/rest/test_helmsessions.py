@@ -2,8 +2,8 @@
 
 import json
 
-from control.api.rest.helmsessions import MAX_OPERATION_S, HelmSessions
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.rest.helmsessions import MAX_OPERATION_S, HelmSessions
 
 
 def write(sessions: HelmSessions, record: str, status: str, revision: int, namespace: str = "shop") -> None:

@@ -1,8 +1,8 @@
 """The writes of one kubectl session name its first one, whatever the representation of its response."""
 
-from control.api.rest.kubectlsessions import KubectlSessions
-from control.ca.identity import Caller
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.rest.kubectlsessions import KubectlSessions
+from steersman_control.ca.identity import Caller
 
 ALICE, HEADERS = Caller("alice"), {"Kubectl-Session": "5f0c"}
 

@@ -4,10 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.rest.discovery import aggregated_version
-from control.api.rest.negotiation import METADATA, PLAIN, PROTOBUF_TYPE, TABLE, Representation, representation_of
-from control.api.rest.openapi import media_v2
 from steersman.errors import ApiError
+from steersman_control.api.rest.discovery import aggregated_version
+from steersman_control.api.rest.negotiation import (
+    METADATA,
+    PLAIN,
+    PROTOBUF_TYPE,
+    TABLE,
+    Representation,
+    representation_of,
+)
+from steersman_control.api.rest.openapi import media_v2
 
 KUBECTL = (
     "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json"

@@ -10,10 +10,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.api.rest import gnostic
-from control.api.rest.openapi import OpenApi, build
-from control.registry import REGISTRY, enums, schemas
-from control.registry.custom.kinds import version_order
+from steersman_control.api.rest import gnostic
+from steersman_control.api.rest.openapi import OpenApi, build
+from steersman_control.registry import REGISTRY, enums, schemas
+from steersman_control.registry.custom.kinds import version_order
 from tests.differential.serialization.openapi import definitions_of, differences, missing
 
 

@@ -9,14 +9,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control import registry
-from control.api.rest import protobuf
-from control.api.rest.protobuf import event, from_json, knows, to_json
-from control.api.rest.protobuf.messages import Field, message_of, messages
-from control.api.rest.protobuf.reader import _READERS, _SCHEMAS, MAGIC
-from control.api.rest.protobuf.wire import fields
-from control.registry.serialization import TYPE_META
 from steersman.errors import ApiError
+from steersman_control import registry
+from steersman_control.api.rest import protobuf
+from steersman_control.api.rest.protobuf import event, from_json, knows, to_json
+from steersman_control.api.rest.protobuf.messages import Field, message_of, messages
+from steersman_control.api.rest.protobuf.reader import _READERS, _SCHEMAS, MAGIC
+from steersman_control.api.rest.protobuf.wire import fields
+from steersman_control.registry.serialization import TYPE_META
 
 
 def varint(value: int) -> bytes:

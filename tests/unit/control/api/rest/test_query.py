@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.api.rest import query
 from steersman.errors import ApiError
+from steersman_control.api.rest import query
 
 PARTS = ("a", "b", "=", "&", "+", ";", "%", "%26", "%3D", "%2B", "%C3%A9", "%ff", "é")
 

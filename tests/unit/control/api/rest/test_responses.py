@@ -3,8 +3,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.api.rest import responses
 from steersman.errors import ApiError, unavailable
+from steersman_control.api.rest import responses
 
 
 @pytest.mark.parametrize(

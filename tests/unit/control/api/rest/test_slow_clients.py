@@ -14,10 +14,10 @@ from h2.events import DataReceived
 from h2.settings import SettingCodes
 from multidict import CIMultiDict
 
-from control.api.rest.connection import Connection
-from control.api.rest.http2.connection import Http2Connection
-from control.api.rest.outbox import Outbox
-from control.api.rest.responses import Response
+from steersman_control.api.rest.connection import Connection
+from steersman_control.api.rest.http2.connection import Http2Connection
+from steersman_control.api.rest.outbox import Outbox
+from steersman_control.api.rest.responses import Response
 from tests.support.http2 import WIDE_WINDOW
 from tests.support.patience import PATIENCE_S, until
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import msgspec
 
-from control.api.webhooks.admission import WebhooksAndPolicies
-from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
+from steersman_control.api.webhooks.admission import WebhooksAndPolicies
+from steersman_control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 
 EVERYTHING = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
 

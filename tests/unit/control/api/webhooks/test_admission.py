@@ -12,21 +12,21 @@ import msgspec
 import pytest
 from prometheus_client import generate_latest
 
-from control.admission import CREATE, Request, View
-from control.api import audit
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.webhooks.admission import WebhooksAndPolicies
-from control.ca.identity import Caller
-from control.registry import REGISTRY
-from control.registry.custom.kinds import kinds_of
-from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
-from control.store.interface import Delete, Put, StoreError, Txn
-from control.store.local import LocalStore
 from steersman import ApiError
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.admission import CREATE, Request, View
+from steersman_control.api import audit
+from steersman_control.api.context import ApiContext
+from steersman_control.api.handlers import Handlers
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.webhooks.admission import WebhooksAndPolicies
+from steersman_control.ca.identity import Caller
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.custom.kinds import kinds_of
+from steersman_control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
+from steersman_control.store.interface import Delete, Put, StoreError, Txn
+from steersman_control.store.local import LocalStore
 from tests.unit.control.api.webhooks.fakes import HOOK, Answering, bind
 
 DEPLOYMENTS = REGISTRY.find(kind="Deployment")

@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from control.api.webhooks.client import _trusting
+from steersman_control.api.webhooks.client import _trusting
 
 HOST = "judge.hooks.svc"
 Issued = tuple[x509.Certificate, ec.EllipticCurvePrivateKey]

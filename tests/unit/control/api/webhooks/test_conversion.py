@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.api.webhooks.conversion import converter_of
 from steersman import ApiError
 from steersman.clock import SeededEntropy
+from steersman_control.api.webhooks.conversion import converter_of
 
 WEBHOOK = {"clientConfig": {}, "conversionReviewVersions": ["v1"]}
 DEFINITION = {"spec": {"names": {"kind": "Thing"}, "conversion": {"strategy": "Webhook", "webhook": WEBHOOK}}}

@@ -8,12 +8,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.api import audit
-from control.api.webhooks.admission import WebhooksAndPolicies
-from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS, MUTATING_POLICIES, POLICIES
-from control.registry.kinds.admissionregistration import VALIDATING_WEBHOOKS
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api import audit
+from steersman_control.api.webhooks.admission import WebhooksAndPolicies
+from steersman_control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS, MUTATING_POLICIES, POLICIES
+from steersman_control.registry.kinds.admissionregistration import VALIDATING_WEBHOOKS
 from tests.unit.control.api.webhooks.fakes import HOOK, Answering, bind
 
 

@@ -8,10 +8,10 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from control.api.authentication.oidc import _Fetcher
-from control.api.webhooks.client import WebhookClient, WebhookError
-from control.ca import files
 from steersman.clock import SystemClock
+from steersman_control.api.authentication.oidc import _Fetcher
+from steersman_control.api.webhooks.client import WebhookClient, WebhookError
+from steersman_control.ca import files
 
 REDIRECTS = {"/moved": "/check", "/loop": "/loop", "/away": "https://127.0.0.2:1/check"}
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from unittest.mock import Mock
 
-from control.controllers.framework.controller import ControllerContext
-from control.controllers.network import loadbalancer
-from control.controllers.network.addresspool import parse_pool
 from steersman._reconciliation.intents import Patch
 from steersman.types import Service
+from steersman_control.controllers.framework.controller import ControllerContext
+from steersman_control.controllers.network import loadbalancer
+from steersman_control.controllers.network.addresspool import parse_pool
 from tests.unit.control.api.conftest import ApiUnderTest
 
 

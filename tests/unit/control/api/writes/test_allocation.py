@@ -7,10 +7,10 @@ import json
 
 import pytest
 
-from control.api.writes.allocation import CLUSTER_IPS, NODE_CIDRS, NODE_PORTS, Allocator
-from control.api.writes.manifests import Create
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.writes.allocation import CLUSTER_IPS, NODE_CIDRS, NODE_PORTS, Allocator
+from steersman_control.api.writes.manifests import Create
 from tests.unit.control.api.conftest import node, with_network
 
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 import yaml
 
-from control.api.handlers import Handlers
-from control.registry.custom.kinds import kinds_of
 from steersman.errors import ApiError
 from steersman_common.changes import LAST_APPLIED
+from steersman_control.api.handlers import Handlers
+from steersman_control.registry.custom.kinds import kinds_of
 from tests.unit.control.api.writes.patcher import DEPLOYMENT, Patcher, owners, with_
 
 RBAC = "rbac.authorization.k8s.io"
@@ -218,7 +218,7 @@ async def test_a_stale_resource_version_is_refused_every_time(cluster: Patcher) 
 async def test_a_repeated_apply_skips_the_merge(cluster: Patcher, monkeypatch: pytest.MonkeyPatch) -> None:
     await cluster.apply(DEPLOYMENT)
     await cluster.apply(DEPLOYMENT)
-    monkeypatch.delattr("control.registry.managedfields.apply")
+    monkeypatch.delattr("steersman_control.registry.managedfields.apply")
     await cluster.apply(DEPLOYMENT)
     assert cluster.outcome == "UNCHANGED"
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.store.interface import Put, StoreFullError
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.store.interface import Put, StoreFullError
 
 
 async def test_what_nothing_holds_goes_at_once(api):

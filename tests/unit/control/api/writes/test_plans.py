@@ -8,11 +8,11 @@ import dataclasses
 import msgspec
 import pytest
 
-from control.api.handlers import Handlers
-from control.ca.identity import identified
-from control.store.interface import Delete, NoLeaderError, Put, Txn
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.api.handlers import Handlers
+from steersman_control.ca.identity import identified
+from steersman_control.store.interface import Delete, NoLeaderError, Put, Txn
 
 DEPLOYMENT = {
     "apiVersion": "apps/v1",

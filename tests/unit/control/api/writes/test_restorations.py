@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.ca.identity import AUTHENTICATED, MASTERS, MEMBERS, Caller
 from steersman import ApiError, AsyncClient
 from steersman_common.backups.savedobjects import RESTORE_MANAGER
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, MEMBERS, Caller
 from tests.support.lenient import as_released, refused_variable
 
 VALID = {"name": "LEVEL", "value": "debug"}

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.local import LocalTransport
-from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from steersman import ApiError, AsyncClient
 from steersman.document import annotations_of
 from steersman_common.backups.savedobjects import RESTORE_MANAGER
+from steersman_control.api.local import LocalTransport
+from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from tests.unit.control.sessions.plane import running_plane
 
 SCALE_UP, SECRETS = "steersman.io/fast-scale-up", "steersman.io/mountable-secrets"

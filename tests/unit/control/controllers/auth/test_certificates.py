@@ -13,8 +13,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from control.ca.certificates import CertificateAuthority, CertificateError, RequestedSubject
-from control.controllers.auth.certificates import (
+from steersman._reconciliation.intents import Delete, Patch, UpdateStatus
+from steersman.clock import ManualClock, parse_time, rfc3339
+from steersman_common.wellknown import CLIENT_SIGNER, KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER
+from steersman_control.ca.certificates import CertificateAuthority, CertificateError, RequestedSubject
+from steersman_control.controllers.auth.certificates import (
     CertificateController,
     CertificateSigningRequest,
     Options,
@@ -23,9 +26,6 @@ from control.controllers.auth.certificates import (
     problem_of,
     reconcile,
 )
-from steersman._reconciliation.intents import Delete, Patch, UpdateStatus
-from steersman.clock import ManualClock, parse_time, rfc3339
-from steersman_common.wellknown import CLIENT_SIGNER, KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER
 
 NODE = RequestedSubject(("system:node:n",), ("system:nodes",))
 SIGNING = ("digital signature", "key encipherment")

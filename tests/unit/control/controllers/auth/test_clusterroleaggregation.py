@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from control.controllers.auth.clusterroleaggregation import NAME, View, has_rules_of_client, reconcile
-from control.views.kinds import ClusterRole
+from steersman_control.controllers.auth.clusterroleaggregation import NAME, View, has_rules_of_client, reconcile
+from steersman_control.views.kinds import ClusterRole
 
 RULE = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
 

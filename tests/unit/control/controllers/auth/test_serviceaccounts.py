@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.controllers.auth import serviceaccounts, serviceaccounttokens
 from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import Secret
 from steersman_common.wellknown import SERVICE_ACCOUNT_NAME, SERVICE_ACCOUNT_TOKEN_TYPE, SERVICE_ACCOUNT_UID
+from steersman_control.controllers.auth import serviceaccounts, serviceaccounttokens
 
 CA = "the CA"
 RIGHT = {"ca.crt": CA}

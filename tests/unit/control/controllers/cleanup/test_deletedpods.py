@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.cleanup.deletedpods import View, reconcile
-from control.views.kinds import Pod
+from steersman_control.controllers.cleanup.deletedpods import View, reconcile
+from steersman_control.views.kinds import Pod
 
 
 def view(node: str = "n1", **metadata: Any) -> View:

@@ -4,8 +4,8 @@ import datetime as dt
 
 import pytest
 
-from control.controllers.cleanup.eventexpiry import MIN_PAUSE_S, View, reconcile, remaining_s
-from control.views.kinds import EventAge
+from steersman_control.controllers.cleanup.eventexpiry import MIN_PAUSE_S, View, reconcile, remaining_s
+from steersman_control.views.kinds import EventAge
 
 NOW = dt.datetime(2026, 1, 1, 12, 0, tzinfo=dt.UTC)
 

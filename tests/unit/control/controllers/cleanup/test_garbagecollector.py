@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from control.controllers.cleanup.garbagecollector import Dependent, Key, Owner, View, reconcile
 from steersman._reconciliation.intents import Delete, Patch, RecordEvent
 from steersman.types import OwnerReference, ReplicaSet
+from steersman_control.controllers.cleanup.garbagecollector import Dependent, Key, Owner, View, reconcile
 
 KEY = Key("apps/v1/ReplicaSet", "default", "rs")
 

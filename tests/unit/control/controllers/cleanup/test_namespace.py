@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from control.controllers.cleanup.namespace import Content, View, reconcile
 from steersman._reconciliation.intents import Delete, Failure, Patch, UpdateStatus
 from steersman.types import ConfigMap, Namespace
+from steersman_control.controllers.cleanup.namespace import Content, View, reconcile
 
 
 def namespace(deleting: bool = True) -> Namespace:

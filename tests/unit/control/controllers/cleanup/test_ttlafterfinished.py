@@ -5,9 +5,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.cleanup.ttlafterfinished import View, reconcile
-from control.views.kinds import Job
 from steersman._reconciliation.intents import Delete, Failure, Patch
+from steersman_control.controllers.cleanup.ttlafterfinished import View, reconcile
+from steersman_control.views.kinds import Job
 from tests.unit.control.controllers.workloads.cronjobs import cron
 
 

@@ -8,13 +8,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.controllers.framework.controller import Controller
-from control.controllers.framework.runtime import ControllerRuntime
 from steersman import ApiError, AsyncClient
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, RecordEvent, Result
 from steersman.clock import ManualClock
 from steersman.types.core import ObjectReference
 from steersman.v1 import objects_pb2 as pb
+from steersman_control.controllers.framework.controller import Controller
+from steersman_control.controllers.framework.runtime import ControllerRuntime
 from tests.support.patience import PATIENCE_S
 
 ABOUT = ObjectReference(kind="ReplicaSet", name="rs", uid="u")

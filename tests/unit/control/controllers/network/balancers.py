@@ -5,11 +5,11 @@ from __future__ import annotations
 import datetime as dt
 from typing import Any
 
-from control.controllers.network.addresspool import parse_pool
-from control.controllers.network.nodebalancer import Host, View, reconcile
 from steersman._mergepatch import merge_patch
 from steersman._reconciliation.intents import Patch
 from steersman.types import Service
+from steersman_control.controllers.network.addresspool import parse_pool
+from steersman_control.controllers.network.nodebalancer import Host, View, reconcile
 
 POOL = parse_pool("192.0.2.1-192.0.2.2")
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)

@@ -4,7 +4,7 @@ import ipaddress
 
 import pytest
 
-from control.controllers.network.addresspool import parse_pool
+from steersman_control.controllers.network.addresspool import parse_pool
 
 
 def test_a_pool_is_what_its_ranges_hold_in_their_order() -> None:

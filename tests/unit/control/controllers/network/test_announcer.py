@@ -2,11 +2,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.controllers.network.announcer import SILENT_S, View, choose, reconcile
-from control.controllers.nodes.nodelifecycle import heartbeat_period
 from steersman._reconciliation.intents import Patch
 from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
+from steersman_control.controllers.network.announcer import SILENT_S, View, choose, reconcile
+from steersman_control.controllers.nodes.nodelifecycle import heartbeat_period
 
 NODES = {f"node-{number}": 0.5 for number in range(1, 6)}
 

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.controllers.network.endpoints import MANAGED_BY, TRUNCATED, View, reconcile
-from control.controllers.network.endpointslice import TRIGGER_TIME
-from control.views.kinds import Endpoints
 from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import EndpointPort
+from steersman_control.controllers.network.endpoints import MANAGED_BY, TRUNCATED, View, reconcile
+from steersman_control.controllers.network.endpointslice import TRIGGER_TIME
+from steersman_control.views.kinds import Endpoints
 
 SERVICE = Service.from_dict(
     {"metadata": {"name": "web", "namespace": "ka", "labels": {"a": "b"}}, "spec": {"selector": {"x": "y"}}}

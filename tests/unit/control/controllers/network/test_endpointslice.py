@@ -5,10 +5,16 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.controllers.network.endpointslice import SLICE_MAX, TRIGGER_TIME, View, _endpoint_fields, reconcile
 from steersman._reconciliation.intents import Create, Patch
 from steersman.types import EndpointSlice, Service
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_control.controllers.network.endpointslice import (
+    SLICE_MAX,
+    TRIGGER_TIME,
+    View,
+    _endpoint_fields,
+    reconcile,
+)
 
 CREATED = "2026-01-01T10:00:00Z"
 

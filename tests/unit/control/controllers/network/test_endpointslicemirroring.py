@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from control.controllers.network.endpoints import MANAGED_BY as OURS
-from control.controllers.network.endpointslice import TRIGGER_TIME
-from control.controllers.network.endpointslicemirroring import LEADER_ANNOTATION, SKIP_LABEL, View, reconcile
-from control.views.kinds import Endpoints
 from steersman._reconciliation.intents import Create, Delete, Patch, RecordEvent
 from steersman.types import EndpointSlice, Service
+from steersman_control.controllers.network.endpoints import MANAGED_BY as OURS
+from steersman_control.controllers.network.endpointslice import TRIGGER_TIME
+from steersman_control.controllers.network.endpointslicemirroring import LEADER_ANNOTATION, SKIP_LABEL, View, reconcile
+from steersman_control.views.kinds import Endpoints
 
 PORTS = [{"name": "sql", "port": 5432, "protocol": "TCP"}]
 

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from control.controllers.network.addresspool import parse_pool
-from control.controllers.network.loadbalancer import View, addresses, reconcile
 from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.network.holders import held_ports
+from steersman_control.controllers.network.addresspool import parse_pool
+from steersman_control.controllers.network.loadbalancer import View, addresses, reconcile
 from tests.unit.control.controllers.network.balancers import POOL, patched, service
 
 

@@ -6,11 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.controllers.network.loadbalancer import View, reconcile
-from control.controllers.network.metallb import Requests
 from steersman._reconciliation.intents import Patch
 from steersman.types import Namespace
 from steersman_common.foreign.values import LB_POOL, METALLB_PREFIXES, METALLB_WEBHOOK
+from steersman_control.controllers.network.loadbalancer import View, reconcile
+from steersman_control.controllers.network.metallb import Requests
 from tests.unit.control.controllers.network.balancers import NOW, POOL, A, B, patched, served, service, settled
 
 

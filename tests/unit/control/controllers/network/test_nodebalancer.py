@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, taken_ports
-from control.ingress.gateway import addresses
 from steersman.types import Node, Service
 from steersman_common.components.services import CLASS
 from steersman_common.network.nodebalancer import condition_of
+from steersman_control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, taken_ports
+from steersman_control.ingress.gateway import addresses
 from tests.unit.control.controllers.network.balancers import A, B, patched, served, settled
 
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.controllers.network.topologyhints import wants_hints, zones_for
+from steersman_control.controllers.network.topologyhints import wants_hints, zones_for
 
 
 def endpoints(**counts: int) -> dict[str, str]:

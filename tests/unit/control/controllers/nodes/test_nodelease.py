@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from control.controllers.nodes.nodelease import RENEW_S, View, reconcile
 from steersman._reconciliation.intents import Create, Patch
 from steersman.clock import parse_time
 from steersman.types import Lease, Node
+from steersman_control.controllers.nodes.nodelease import RENEW_S, View, reconcile
 
 NODE = Node.from_dict({"metadata": {"name": "node-1", "uid": "n"}})
 

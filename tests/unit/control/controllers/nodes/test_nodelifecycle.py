@@ -10,12 +10,12 @@ from unittest.mock import MagicMock, Mock
 import msgspec
 import pytest
 
-from control.controllers.nodes.nodelifecycle import MARGIN_S, NodeLifecycle, Options, View, reconcile
-from control.scheduler.taints import eviction_time
 from steersman._reconciliation.intents import Delete, Patch, RecordEvent
 from steersman.clock import ManualClock, rfc3339
 from steersman.types import Node
 from steersman.types.core import Taint, Toleration
+from steersman_control.controllers.nodes.nodelifecycle import MARGIN_S, NodeLifecycle, Options, View, reconcile
+from steersman_control.scheduler.taints import eviction_time
 
 LEASE = 8.0
 UNREACHABLE = "node.kubernetes.io/unreachable"

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from control.controllers.nodes.nodezones import EVICTION_INTERVAL_S, SLOW_EVICTION_INTERVAL_S, Zones
 from steersman.types import Node
+from steersman_control.controllers.nodes.nodezones import EVICTION_INTERVAL_S, SLOW_EVICTION_INTERVAL_S, Zones
 
 
 def node(name: str, zone: str = "") -> Any:

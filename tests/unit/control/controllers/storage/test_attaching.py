@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from control.controllers.storage.attaching import ATTACH_TIMEOUT_S, FORCE_S, View, reconcile
 from steersman._reconciliation.intents import Create, Delete, Patch, RecordEvent
 from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import CSIDriver, PersistentVolume, VolumeAttachment
 from steersman_common.volumes.csi import DETACHING, attachment_name, name_on_node
+from steersman_control.controllers.storage.attaching import ATTACH_TIMEOUT_S, FORCE_S, View, reconcile
 
 
 def volume(mode: str = "ReadWriteOnce") -> PersistentVolume:

@@ -4,11 +4,11 @@ import datetime as dt
 
 import pytest
 
-from control.controllers.storage.failovercopies import View, reconcile
-from control.views.kinds import Pod
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
 from steersman_common.volumes import failover, local
+from steersman_control.controllers.storage.failovercopies import View, reconcile
+from steersman_control.views.kinds import Pod
 
 NOW = dt.datetime(2027, 1, 1, tzinfo=dt.UTC)
 UNCHANGED = "unchanged"

@@ -9,9 +9,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.controllers.storage.persistentvolumes import PersistentVolumeController, reconcile
-from control.controllers.storage.volumeview import View
-from control.scheduler.volumes import unfit
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -19,6 +16,9 @@ from steersman_common.volumes import data, failover, local
 from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 from steersman_common.wellknown import BIND_COMPLETED, BOUND_BY_CONTROLLER, CLAIM_FINALIZER, VOLUME_FINALIZER
+from steersman_control.controllers.storage.persistentvolumes import PersistentVolumeController, reconcile
+from steersman_control.controllers.storage.volumeview import View
+from steersman_control.scheduler.volumes import unfit
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 

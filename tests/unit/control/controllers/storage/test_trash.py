@@ -8,8 +8,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.controllers.storage import reclaiming, trash, volumeview
-from control.controllers.storage.trash import Disposal, View
 from steersman import ApiError
 from steersman._reconciliation.intents import Create, Delete, Patch, Plan, RecordEvent, UpdateStatus
 from steersman.clock import ManualClock
@@ -27,6 +25,8 @@ from steersman_common.volumes.trash import (
     TrashedVolume,
 )
 from steersman_common.wellknown import VOLUME_FINALIZER
+from steersman_control.controllers.storage import reclaiming, trash, volumeview
+from steersman_control.controllers.storage.trash import Disposal, View
 from tests.support.caches import Caches
 from tests.unit.control.controllers.workloads.intents import DELETING, NOON, event
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from control.controllers.storage.volumeattributesclasses import View, reconcile
-from control.views.kinds import VolumeAttributesClass
 from steersman._reconciliation.intents import Patch
 from steersman_common.wellknown import ATTRIBUTES_FINALIZER
+from steersman_control.controllers.storage.volumeattributesclasses import View, reconcile
+from steersman_control.views.kinds import VolumeAttributesClass
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 

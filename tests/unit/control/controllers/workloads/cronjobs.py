@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from control.controllers.workloads.cronjob import SCHEDULED
-from control.views.kinds import CronJob, Job
+from steersman_control.controllers.workloads.cronjob import SCHEDULED
+from steersman_control.views.kinds import CronJob, Job
 
 NOON = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
 MINUTES = int(NOON.timestamp()) // 60

@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from control.controllers.workloads.job_pods import FINALIZER, INDEX
-from control.views.kinds import Job, Pod
+from steersman_control.controllers.workloads.job_pods import FINALIZER, INDEX
+from steersman_control.views.kinds import Job, Pod
 from tests.support.objects import stored_pod
 
 BEGAN = "2026-01-01T11:00:00Z"

@@ -6,9 +6,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.workloads.cronjob import MISSED_MAX, SCHEDULED, SLACK_S, View, job_document, reconcile
-from control.views.kinds import Job
 from steersman._reconciliation.intents import Create, Delete, RecordEvent, UpdateStatus
+from steersman_control.controllers.workloads.cronjob import (
+    MISSED_MAX,
+    SCHEDULED,
+    SLACK_S,
+    View,
+    job_document,
+    reconcile,
+)
+from steersman_control.views.kinds import Job
 from tests.unit.control.controllers.workloads.cronjobs import MINUTES, NOON, cron, job
 
 

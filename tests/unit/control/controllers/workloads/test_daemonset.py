@@ -7,13 +7,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.workloads.daemonset import FAILED_POD_KEPT_S, View, reconcile
-from control.controllers.workloads.daemonset_nodes import Eligibility, node_of, placement
-from control.controllers.workloads.revisions import revision_name
-from control.views.kinds import ControllerRevision, Pod
 from steersman._reconciliation.intents import Create, Delete, UpdateStatus
 from steersman.types import Node
 from steersman_common.wellknown import CONTROLLER_REVISION_HASH
+from steersman_control.controllers.workloads.daemonset import FAILED_POD_KEPT_S, View, reconcile
+from steersman_control.controllers.workloads.daemonset_nodes import Eligibility, node_of, placement
+from steersman_control.controllers.workloads.revisions import revision_name
+from steersman_control.views.kinds import ControllerRevision, Pod
 
 
 def node(name: str, *taints: tuple[str, str], **labels: str) -> Node:

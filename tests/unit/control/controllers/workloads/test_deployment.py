@@ -5,12 +5,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.workloads import rollback, rollout
-from control.controllers.workloads.deployment import View, reconcile
-from control.views.kinds import Deployment, ReplicaSet
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, Plan, UpdateStatus
 from steersman_common.annotations import ROLLBACK, ROLLED_BACK
 from steersman_common.wellknown import DEPLOYMENT_REVISION
+from steersman_control.controllers.workloads import rollback, rollout
+from steersman_control.controllers.workloads.deployment import View, reconcile
+from steersman_control.views.kinds import Deployment, ReplicaSet
 from tests.unit.control.sessions.plane import running_plane
 
 OWNER = [{"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "uid-web", "controller": True}]

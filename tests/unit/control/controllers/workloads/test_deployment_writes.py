@@ -7,13 +7,13 @@ import itertools
 import msgspec
 import pytest
 
-from control.controllers.workloads import replicaset, rollout
-from control.controllers.workloads.deployment import View, decide, reconcile
-from control.controllers.workloads.pods import deletion_rank, pod_document
-from control.controllers.workloads.waits import Wait
-from control.views.kinds import Deployment
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch
 from steersman_common.annotations import ROLLBACK, ROLLED_BACK
+from steersman_control.controllers.workloads import replicaset, rollout
+from steersman_control.controllers.workloads.deployment import View, decide, reconcile
+from steersman_control.controllers.workloads.pods import deletion_rank, pod_document
+from steersman_control.controllers.workloads.waits import Wait
+from steersman_control.views.kinds import Deployment
 from tests.unit.control.controllers.workloads.intents import DELETING, NOON, condition, event, of, owned_by, status_of
 
 EARLIER = "2026-01-01T11:59:00Z"

@@ -9,9 +9,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.controllers.workloads.disruption import DisruptionController, View, reconcile
 from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types.policy import PodDisruptionBudget
+from steersman_control.controllers.workloads.disruption import DisruptionController, View, reconcile
 from tests.unit.control.controllers.workloads.intents import DELETING, condition, event, of
 
 

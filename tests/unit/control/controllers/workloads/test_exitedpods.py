@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from control.controllers.workloads import exitedpods, replicaset
-from control.views.kinds import Pod
 from steersman._reconciliation.intents import Create
 from steersman_common.pods import exits
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
+from steersman_control.controllers.workloads import exitedpods, replicaset
+from steersman_control.views.kinds import Pod
 
 DELETED = {"deletionTimestamp": "2026-01-01T11:59:00Z"}
 DISRUPTED = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}

@@ -5,10 +5,10 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from control.controllers.cleanup import ttlafterfinished
-from control.controllers.workloads.failedruns import FAILED_RUN, update
-from control.views.kinds import Job
 from steersman._reconciliation.intents import Delete, Patch
+from steersman_control.controllers.cleanup import ttlafterfinished
+from steersman_control.controllers.workloads.failedruns import FAILED_RUN, update
+from steersman_control.views.kinds import Job
 from tests.unit.control.controllers.workloads.cronjobs import NOON, cron
 
 

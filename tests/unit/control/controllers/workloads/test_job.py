@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
-from control.controllers.workloads import job_indexes
-from control.controllers.workloads import job_policies as policies
-from control.controllers.workloads.job import View, reconcile, waiting_for
-from control.controllers.workloads.job_pods import FAILURES, FINALIZER, INDEX, pod_document, surplus
-from control.views.kinds import Pod
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.clock import rfc3339
+from steersman_control.controllers.workloads import job_indexes
+from steersman_control.controllers.workloads import job_policies as policies
+from steersman_control.controllers.workloads.job import View, reconcile, waiting_for
+from steersman_control.controllers.workloads.job_pods import FAILURES, FINALIZER, INDEX, pod_document, surplus
+from steersman_control.views.kinds import Pod
 from tests.unit.control.controllers.workloads.jobs import BEGAN, gone, job, job_pod
 
 

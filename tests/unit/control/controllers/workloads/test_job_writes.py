@@ -7,10 +7,10 @@ import datetime as dt
 import msgspec
 import pytest
 
-from control.controllers.workloads import cronjob, job_indexes, job_pods, job_policies
-from control.controllers.workloads.job import View, reconcile
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent
 from steersman.clock import rfc3339
+from steersman_control.controllers.workloads import cronjob, job_indexes, job_pods, job_policies
+from steersman_control.controllers.workloads.job import View, reconcile
 from tests.unit.control.controllers.workloads import cronjobs
 from tests.unit.control.controllers.workloads.intents import DELETING, NOON, condition, event, of, status_of
 from tests.unit.control.controllers.workloads.jobs import BEGAN, gone, job, job_pod
@@ -347,7 +347,7 @@ def test_the_first_index_beyond_the_completions_is_surplus():
 
 
 def test_a_job_says_that_too_many_of_its_pods_are_pending(now, monkeypatch):
-    monkeypatch.setattr("control.controllers.workloads.pods.PENDING_LIMIT", 1)
+    monkeypatch.setattr("steersman_control.controllers.workloads.pods.PENDING_LIMIT", 1)
     work = job(parallelism=2)
     result = reconcile(View(work, (job_pod("p", "Pending"),)), now)
     text = "1 pods are Pending, and no more are created until they start. Add nodes, or request fewer pods"

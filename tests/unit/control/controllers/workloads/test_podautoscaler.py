@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.horizontal import History
-from control.autoscale.proposals import Measurement, Scale
-from control.autoscale.replicas import PodMetricsInfo, Sample
-from control.controllers.workloads.podautoscaler import View, metrics_info, reconcile
-from control.views.kinds import Pod
 from steersman._reconciliation.intents import Patch, RecordEvent, UpdateStatus
 from steersman.types.autoscaling import HorizontalPodAutoscaler
+from steersman_control.autoscale.horizontal import History
+from steersman_control.autoscale.proposals import Measurement, Scale
+from steersman_control.autoscale.replicas import PodMetricsInfo, Sample
+from steersman_control.controllers.workloads.podautoscaler import View, metrics_info, reconcile
+from steersman_control.views.kinds import Pod
 
 NOW = dt.datetime(2026, 3, 1, 12, tzinfo=dt.UTC)
 LONG_AGO = NOW - dt.timedelta(hours=1)

@@ -7,15 +7,15 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.autoscale.proposals import Measurement, Scale
-from control.autoscale.replicas import PodMetricsInfo, Sample
-from control.autoscale.steps import UnusableMetricError
-from control.controllers.workloads import podautoscaler
 from steersman import ApiError
 from steersman._reconciliation.intents import Failure, Patch, RecordEvent
 from steersman.clock import parse_time
 from steersman.selectors import parse
 from steersman.types.autoscaling import HorizontalPodAutoscaler
+from steersman_control.autoscale.proposals import Measurement, Scale
+from steersman_control.autoscale.replicas import PodMetricsInfo, Sample
+from steersman_control.autoscale.steps import UnusableMetricError
+from steersman_control.controllers.workloads import podautoscaler
 from tests.support.caches import Caches
 from tests.unit.control.controllers.workloads.intents import DELETING, NOON, condition, event, of, status_of
 

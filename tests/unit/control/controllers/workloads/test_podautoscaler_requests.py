@@ -8,11 +8,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.autoscale import proxies, steps
-from control.autoscale.gaps import MAX_SILENCE
-from control.autoscale.metrics_cache import MetricsCache
-from control.autoscale.replicas import Sample
-from control.controllers.workloads import podautoscaler
 from steersman._reconciliation.intents import Patch, UpdateStatus
 from steersman.clock import ManualClock, rfc3339
 from steersman.types import Node, Service
@@ -20,6 +15,11 @@ from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.proxy import Backend, Route
 from steersman.v1 import node_pb2
 from steersman_common.network.proxymetrics import RATE_METRICS, counted_objects
+from steersman_control.autoscale import proxies, steps
+from steersman_control.autoscale.gaps import MAX_SILENCE
+from steersman_control.autoscale.metrics_cache import MetricsCache
+from steersman_control.autoscale.replicas import Sample
+from steersman_control.controllers.workloads import podautoscaler
 from tests.support.caches import Caches
 from tests.unit.control.controllers.workloads.intents import of
 

@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.autoscale.steps import Step, StepError
-from control.controllers.workloads.podautoscaler import HorizontalPodAutoscalerController
-from control.views.kinds import Pod
 from steersman.types.autoscaling import HorizontalPodAutoscaler, MetricSpec
+from steersman_control.autoscale.steps import Step, StepError
+from steersman_control.controllers.workloads.podautoscaler import HorizontalPodAutoscalerController
+from steersman_control.views.kinds import Pod
 
 AUTOSCALER = HorizontalPodAutoscaler.from_dict({"metadata": {"name": "web", "namespace": "shop"}})
 METRIC = MetricSpec.from_dict({"type": "Pods", "pods": {"metric": {"name": "orders"}, "target": {"type": "Value"}}})

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from control.controllers.workloads.podcounts import state_of
-from control.controllers.workloads.pods import BURST, deletion_rank, pod_document, template_of
-from control.controllers.workloads.replicaset import View, reconcile
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
+from steersman_control.controllers.workloads.podcounts import state_of
+from steersman_control.controllers.workloads.pods import BURST, deletion_rank, pod_document, template_of
+from steersman_control.controllers.workloads.replicaset import View, reconcile
 
 
 def of(result: Any, kind: type) -> list[Any]:

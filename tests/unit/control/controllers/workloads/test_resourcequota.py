@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.workloads.resourcequota import View, reconcile
-from control.views.kinds import ResourceQuota
+from steersman_control.controllers.workloads.resourcequota import View, reconcile
+from steersman_control.views.kinds import ResourceQuota
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.controllers.workloads import rollout
-from control.views.kinds import Deployment, ReplicaSet
+from steersman_control.controllers.workloads import rollout
+from steersman_control.views.kinds import Deployment, ReplicaSet
 
 
 @pytest.mark.parametrize(

@@ -5,14 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from control.controllers.workloads import daemonset, revisions, statefulset
-from control.controllers.workloads.daemonset_nodes import Eligibility, Verdict, daemon_pod, node_of, placement
-from control.controllers.workloads.statefulset_pods import ordinal_of, stateful_pod
-from control.controllers.workloads.waits import Wait
-from control.views.kinds import ControllerRevision, Pod
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, Plan, RecordEvent
 from steersman.types import Node
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_control.controllers.workloads import daemonset, revisions, statefulset
+from steersman_control.controllers.workloads.daemonset_nodes import Eligibility, Verdict, daemon_pod, node_of, placement
+from steersman_control.controllers.workloads.statefulset_pods import ordinal_of, stateful_pod
+from steersman_control.controllers.workloads.waits import Wait
+from steersman_control.views.kinds import ControllerRevision, Pod
 from tests.unit.control.controllers.workloads.intents import DELETING, NOON, event, of, owned_by, status_of
 
 HASH = "controller-revision-hash"

@@ -7,12 +7,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.workloads.revisions import revision_name
-from control.controllers.workloads.statefulset import View, reconcile
-from control.views.kinds import ControllerRevision
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.wellknown import CONTROLLER_REVISION_HASH
+from steersman_control.controllers.workloads.revisions import revision_name
+from steersman_control.controllers.workloads.statefulset import View, reconcile
+from steersman_control.views.kinds import ControllerRevision
 from tests.support.steps import at_most_calls
 
 CLAIM = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}

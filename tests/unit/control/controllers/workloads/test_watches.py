@@ -8,18 +8,26 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from control.controllers.workloads import cronjob, daemonset, disruption, replicaset, revisions, rollout, statefulset
-from control.controllers.workloads import deployment as deployments
-from control.controllers.workloads import job as jobs
-from control.controllers.workloads import resourcequota as quotas
-from control.controllers.workloads.podcounts import count
-from control.views.kinds import ControllerRevision, ResourceQuota
 from steersman import ApiError
 from steersman._reconciliation.intents import Failure
 from steersman.clock import ManualClock
 from steersman.types import Node
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_control.controllers.workloads import (
+    cronjob,
+    daemonset,
+    disruption,
+    replicaset,
+    revisions,
+    rollout,
+    statefulset,
+)
+from steersman_control.controllers.workloads import deployment as deployments
+from steersman_control.controllers.workloads import job as jobs
+from steersman_control.controllers.workloads import resourcequota as quotas
+from steersman_control.controllers.workloads.podcounts import count
+from steersman_control.views.kinds import ControllerRevision, ResourceQuota
 from tests.support.caches import Caches
 from tests.unit.control.controllers.workloads import cronjobs
 from tests.unit.control.controllers.workloads.intents import DELETING, owned_by

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress import ingresses, joining
-from control.ingress.acme.awaited import awaited_secrets
 from steersman.types import Secret
 from steersman_common.annotations import ACME_ENABLED
+from steersman_control.ingress import ingresses, joining
+from steersman_control.ingress.acme.awaited import awaited_secrets
 from tests.unit.control.ingress.asking import ingress, rule
 
 

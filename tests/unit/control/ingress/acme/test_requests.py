@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.ingress import ingresses
-from control.ingress.acme import secrets
-from control.ingress.acme.requests import collect
-from control.ingress.ownership import Ownership
 from steersman.types import Secret
 from steersman.types.ingress import Ingress
+from steersman_control.ingress import ingresses
+from steersman_control.ingress.acme import secrets
+from steersman_control.ingress.acme.requests import collect
+from steersman_control.ingress.ownership import Ownership
 from tests.unit.control.ingress.gateway.world import Translated
 
 OURS = Secret.from_dict(secrets.contents(b"chain", b"key", "https://ca.test"))

@@ -8,10 +8,10 @@ import sys
 
 import pytest
 
-from control.ingress.acme.issuer import fallback_hosts, renewal_time
-from control.ingress.acme.ledger import DAY, HOUR, MAX_DUPLICATES, MAX_NAMESPACE_ORDERS, RETRY_GAP_S, Ledger
-from control.ingress.acme.secrets import Certificate
-from control.ingress.acme.settings import from_flags
+from steersman_control.ingress.acme.issuer import fallback_hosts, renewal_time
+from steersman_control.ingress.acme.ledger import DAY, HOUR, MAX_DUPLICATES, MAX_NAMESPACE_ORDERS, RETRY_GAP_S, Ledger
+from steersman_control.ingress.acme.secrets import Certificate
+from steersman_control.ingress.acme.settings import from_flags
 
 CA = "https://ca.test"
 A, AB, B = frozenset("a"), frozenset("ab"), frozenset("b")
@@ -87,5 +87,7 @@ def test_wrong_flags_are_refused(email, directory, message):
 
 
 def test_the_library_is_not_loaded_before_an_order():
-    script = "import sys, control.ingress.controller; assert not {'acme', 'josepy', 'requests'} & set(sys.modules)"
+    script = (
+        "import sys, steersman_control.ingress.controller; assert not {'acme', 'josepy', 'requests'} & set(sys.modules)"
+    )
     subprocess.run([sys.executable, "-c", script], check=True)

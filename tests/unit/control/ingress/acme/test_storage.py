@@ -2,11 +2,11 @@ from __future__ import annotations
 
 from unittest.mock import AsyncMock, Mock
 
-from control.ingress.acme import secrets
-from control.ingress.acme.ledger import MAX_ENTRIES, Ledger
-from control.ingress.acme.requests import Request
-from control.ingress.acme.storage import Storage
-from control.member import bootstrap
+from steersman_control.ingress.acme import secrets
+from steersman_control.ingress.acme.ledger import MAX_ENTRIES, Ledger
+from steersman_control.ingress.acme.requests import Request
+from steersman_control.ingress.acme.storage import Storage
+from steersman_control.member import bootstrap
 from tests.support.clusters import new_cluster
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress import gatewayservices, reports
-from control.ingress.gateway import addresses
-from control.ingress.gateway.addresses import OWN_ADDRESS, PROXY_PORTS, SHARED_ADDRESS
-from control.ingress.gateway.views import Gateway
+from steersman_control.ingress import gatewayservices, reports
+from steersman_control.ingress.gateway import addresses
+from steersman_control.ingress.gateway.addresses import OWN_ADDRESS, PROXY_PORTS, SHARED_ADDRESS
+from steersman_control.ingress.gateway.views import Gateway
 from tests.unit.control.ingress.asking import service_of
 from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Translated, gateway, route
 

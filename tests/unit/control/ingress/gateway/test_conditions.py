@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from control.ingress.gateway.conditions import condition, dated, same
+from steersman_control.ingress.gateway.conditions import condition, dated, same
 
 
 def test_a_time_changes_with_the_status_alone():

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from control.ingress.gateway.definitions import definitions
-from control.registry.custom.objects import ObjectValidator
-from control.registry.custom.schema import StructuralSchema
-from control.registry.fielderrors import ErrorList
 from steersman.errors import ApiError
+from steersman_control.ingress.gateway.definitions import definitions
+from steersman_control.registry.custom.objects import ObjectValidator
+from steersman_control.registry.custom.schema import StructuralSchema
+from steersman_control.registry.fielderrors import ErrorList
 from tests.unit.control.sessions.plane import Plane
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.gateway.addresses import OWN_ADDRESS, SHARED_ADDRESS
 from steersman_common.wellknown import SOURCE_RANGES
+from steersman_control.ingress.gateway.addresses import OWN_ADDRESS, SHARED_ADDRESS
 from tests.unit.control.ingress.asking import service_of
 from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, TO_WEB, Translated, gateway, route
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.ingress.gateway.attachment import domains
+from steersman_control.ingress.gateway.attachment import domains
 from tests.unit.control.ingress.asking import service_of
 from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, POLICY, TO_WEB, Translated, gateway, route
 

@@ -8,16 +8,16 @@ from typing import Any
 import msgspec
 import yaml
 
-from control.ingress import assembly
-from control.ingress.gateway.addresses import Addressing
-from control.ingress.gateway.listeners import holds
-from control.ingress.gateway.translation import GatewayInputs, Translator
-from control.ingress.gateway.views import KINDS, GatewayObject
-from control.ingress.ownership import Ownership
-from control.ingress.ports import merged
-from control.ingress.takenports import PortUsers
 from steersman.types import ConfigMap, Secret, Service
 from steersman.types.proxy import Route
+from steersman_control.ingress import assembly
+from steersman_control.ingress.gateway.addresses import Addressing
+from steersman_control.ingress.gateway.listeners import holds
+from steersman_control.ingress.gateway.translation import GatewayInputs, Translator
+from steersman_control.ingress.gateway.views import KINDS, GatewayObject
+from steersman_control.ingress.ownership import Ownership
+from steersman_control.ingress.ports import merged
+from steersman_control.ingress.takenports import PortUsers
 from tests.unit.control.ingress.asking import choose
 
 VIEWS = {kind.KIND: kind for kind in (*KINDS, Service, Secret, ConfigMap)}

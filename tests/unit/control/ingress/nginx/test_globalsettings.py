@@ -3,12 +3,12 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from control.admission import proxysettings
-from control.admission.chain import CREATE, Request, View
-from control.ingress import ingresses, joining
-from control.ingress.nginx.globalsettings import GlobalSettings, parse
-from control.registry import REGISTRY
 from steersman.types.proxy import HeaderChanges, Route
+from steersman_control.admission import proxysettings
+from steersman_control.admission.chain import CREATE, Request, View
+from steersman_control.ingress import ingresses, joining
+from steersman_control.ingress.nginx.globalsettings import GlobalSettings, parse
+from steersman_control.registry import REGISTRY
 from tests.unit.control.ingress.asking import ingress, rule
 
 CONFIG_MAPS = {"edge/headers": {"X-Frame-Options": "DENY", "X-Start": "t=${msec}"}}

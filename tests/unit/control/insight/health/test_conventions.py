@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from control.insight.health import Cluster, gateways
-from control.insight.health.conventions import of_resource
 from steersman.clock import rfc3339
+from steersman_control.insight.health import Cluster, gateways
+from steersman_control.insight.health.conventions import of_resource
 
 NOW = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from control.ingress.gateway.definitions import CONTROLLER, GROUP, definitions
-from control.ingress.takenports import PORT_TAKEN
-from control.insight.state import HealthMetrics
+from steersman_control.ingress.gateway.definitions import CONTROLLER, GROUP, definitions
+from steersman_control.ingress.takenports import PORT_TAKEN
+from steersman_control.insight.state import HealthMetrics
 from tests.unit.control.api.customresources.conftest import cluster  # noqa: F401 - a fixture
 
 LISTENER = {"name": "http", "protocol": "HTTP", "port": 80}

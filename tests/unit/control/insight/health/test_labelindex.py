@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.insight.health.labelindex import LabelIndex
+from steersman_control.insight.health.labelindex import LabelIndex
 
 LABELS = st.dictionaries(st.sampled_from("abc"), st.sampled_from("xy"))
 

@@ -5,12 +5,12 @@ from types import SimpleNamespace
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from control.insight.healthreport import report
-from control.insight.state import HealthMetrics, health
-from control.registry import REGISTRY
 from steersman.types import Node
 from steersman_common.checks.findings import Status
 from steersman_common.checks.health import judge_nodes
+from steersman_control.insight.healthreport import report
+from steersman_control.insight.state import HealthMetrics, health
+from steersman_control.registry import REGISTRY
 from tests.support.nodestates import generated_nodes, node_with
 from tests.unit.control.insight.why.world import Scene, texts
 

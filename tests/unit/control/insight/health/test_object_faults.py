@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from control.insight.health import cache
-from control.insight.healthreport import report
-from control.insight.state import HealthMetrics, health
-from control.registry import REGISTRY
+from steersman_control.insight.health import cache
+from steersman_control.insight.healthreport import report
+from steersman_control.insight.state import HealthMetrics, health
+from steersman_control.registry import REGISTRY
 from tests.unit.control.insight.why.situations import DAY, WEB, service, site, spec
 from tests.unit.control.insight.why.tls import tls_secret
 from tests.unit.control.insight.why.world import START, pod

@@ -1,6 +1,6 @@
 """The dashboard's report is right for a caller who may list only some objects."""
 
-from control.insight.healthreport import report
+from steersman_control.insight.healthreport import report
 from tests.unit.control.insight.why.world import Scene, pod, waiting
 
 

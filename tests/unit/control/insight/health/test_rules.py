@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from control.insight.health import Reason
 from steersman.clock import rfc3339
+from steersman_control.insight.health import Reason
 from tests.unit.control.insight.why.situations import WEB, service, spec
 from tests.unit.control.insight.why.world import START, Scene, pod
 

@@ -6,10 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.insight.health import Cluster
-from control.insight.health.conventions import of_resource
-from control.insight.health.snapshot import Snapshot
-from control.registry import Resource
+from steersman_control.insight.health import Cluster
+from steersman_control.insight.health.conventions import of_resource
+from steersman_control.insight.health.snapshot import Snapshot
+from steersman_control.registry import Resource
 from tests.unit.control.insight.why.world import START
 
 BACKUPS = SimpleNamespace(is_custom=True, group="example.com", subresources=("status",))

@@ -8,11 +8,20 @@ from collections import Counter
 import msgspec
 import pytest
 
-from control.insight.problems import bounds, episodes
-from control.insight.problems.past import MAX_AUTHOR_LENGTH
-from control.insight.problems.record import PREFIX, Change, Container, Record, Subject, decoded, key_of, namespace_of
-from control.store.interface import KeyValue, Txn
-from control.store.mvcc import Mvcc
+from steersman_control.insight.problems import bounds, episodes
+from steersman_control.insight.problems.past import MAX_AUTHOR_LENGTH
+from steersman_control.insight.problems.record import (
+    PREFIX,
+    Change,
+    Container,
+    Record,
+    Subject,
+    decoded,
+    key_of,
+    namespace_of,
+)
+from steersman_control.store.interface import KeyValue, Txn
+from steersman_control.store.mvcc import Mvcc
 
 
 class Records:

@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from control.insight.problems.episodes import GRACE_MS, MAX_PAUSE_MS, Episodes, Look
-from control.insight.problems.record import KEEP_MS, Subject
-from control.insight.problems.signs import Sign
+from steersman_control.insight.problems.episodes import GRACE_MS, MAX_PAUSE_MS, Episodes, Look
+from steersman_control.insight.problems.record import KEEP_MS, Subject
+from steersman_control.insight.problems.signs import Sign
 
 WEB = Subject("apps/v1", "Deployment", "deployments", "web")
 START = 1_800_000_000_000

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from control.insight.state import Collector, collector
-from control.insight.state.families import KindFamilies
+from steersman_control.insight.state import Collector, collector
+from steersman_control.insight.state.families import KindFamilies
 
 POD = {
     "metadata": {

@@ -6,10 +6,10 @@ from unittest.mock import Mock
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from control.insight.health import cache
-from control.insight.state import HealthMetrics, health
-from control.insight.why.answer import overview
-from control.registry import REGISTRY
+from steersman_control.insight.health import cache
+from steersman_control.insight.state import HealthMetrics, health
+from steersman_control.insight.why.answer import overview
+from steersman_control.registry import REGISTRY
 from tests.unit.control.insight.why.situations import OWNED, RUNNING, WEB, spec
 from tests.unit.control.insight.why.world import Scene, crashed, pod
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from control.insight.why.cluster.inspector import Right
-from control.transport.questions import Question, Unchecked
+from steersman_control.insight.why.cluster.inspector import Right
+from steersman_control.transport.questions import Question, Unchecked
 
 
 class Agents:

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import msgspec
 
-from control.insight.health import Cluster, health_of
-from control.insight.why.answer import questions
-from control.insight.why.cluster.source import StateSource
-from control.insight.why.cluster.view import View
+from steersman_control.insight.health import Cluster, health_of
+from steersman_control.insight.why.answer import questions
+from steersman_control.insight.why.cluster.source import StateSource
+from steersman_control.insight.why.cluster.view import View
 
 MAX_OBJECTS = 3  # of each kind; larger scenes repeat themselves
 

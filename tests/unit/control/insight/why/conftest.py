@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.insight.why.answer import offers
 from steersman.answers import Answer
+from steersman_control.insight.why.answer import offers
 from tests.unit.control.insight.why.glance import assert_readable
 
 

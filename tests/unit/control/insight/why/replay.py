@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from control.transport.questions import Unchecked
 from steersman.clock import parse_time
 from steersman.document import Document
 from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
+from steersman_control.transport.questions import Unchecked
 from tests.unit.control.insight.why.agents import Agents
 from tests.unit.control.insight.why.world import Scene
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.transport.questions import ListVolumes
 from steersman_common.volumes import local
+from steersman_control.transport.questions import ListVolumes
 from tests.unit.control.insight.why.world import Scene, node
 
 CLAIM = "PersistentVolumeClaim"

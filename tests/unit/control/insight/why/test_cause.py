@@ -1,8 +1,8 @@
 """A cause keeps its code, its object and its facts on the way to the objects that depend on it."""
 
-from control.insight.ref import Ref
-from control.insight.why.answer import overview
-from control.insight.why.cause import Cause, quoted
+from steersman_control.insight.ref import Ref
+from steersman_control.insight.why.answer import overview
+from steersman_control.insight.why.cause import Cause, quoted
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod
 
 CLAIM = Ref("PersistentVolumeClaim", "shop", "db")

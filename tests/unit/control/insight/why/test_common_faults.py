@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.insight.why.answer import overview
+from steersman_control.insight.why.answer import overview
 from tests.e2e.diagnoses import faults
 from tests.unit.control.insight.why import replay
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from control.ingress import proxyservice
-from control.insight.why.answer import overview
-from control.member import bootstrap
 from steersman_common.nodes.inspections import CountBackends, FindRoute
+from steersman_control.ingress import proxyservice
+from steersman_control.insight.why.answer import overview
+from steersman_control.member import bootstrap
 from tests.unit.control.insight.why.situations import (
     OWNED,
     SECRET,

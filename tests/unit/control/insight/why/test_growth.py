@@ -5,7 +5,7 @@ import pstats
 
 import pytest
 
-from control.insight.why.answer import overview
+from steersman_control.insight.why.answer import overview
 from tests.unit.control.insight.why.namespaces import APPLICATIONS, namespace_of
 from tests.unit.control.insight.why.world import node
 

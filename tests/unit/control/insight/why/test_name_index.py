@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from control.insight.why.clues import spelling
-from control.insight.why.clues.names import INDEXED_LETTERS, Names
+from steersman_control.insight.why.clues import spelling
+from steersman_control.insight.why.clues.names import INDEXED_LETTERS, Names
 
 CHARACTERS = "aabbc1A-_"  # so few that many names are similar
 

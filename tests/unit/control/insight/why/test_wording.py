@@ -6,12 +6,12 @@ from pathlib import Path
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.insight import why
-from control.insight.why.answer.offers import answer_of
-from control.insight.why.cause import Cause
-from control.insight.why.explanation import wrong
-from control.insight.why.wording import summarize
 from steersman.types.core import ObjectReference
+from steersman_control.insight import why
+from steersman_control.insight.why.answer.offers import answer_of
+from steersman_control.insight.why.cause import Cause
+from steersman_control.insight.why.explanation import wrong
+from steersman_control.insight.why.wording import summarize
 from tests.unit.control.insight.why.glance import VAGUE, names_action
 from tests.unit.control.insight.why.world import Scene
 

@@ -9,19 +9,19 @@ from typing import Any
 import msgspec
 import yaml
 
-from control.insight.undo import effects
-from control.insight.why.answer import questions
-from control.insight.why.cluster.inspector import Inspector
-from control.insight.why.cluster.source import StateSource
-from control.insight.why.cluster.view import View
-from control.registry import REGISTRY, Resource
-from control.store.history import History
-from control.store.index import Index
-from control.store.interface import Cause, Delete, Put, Txn
-from control.store.mvcc import Mvcc
 from steersman.answers import Answer
 from steersman.clock import nanoseconds, rfc3339
 from steersman.document import Document
+from steersman_control.insight.undo import effects
+from steersman_control.insight.why.answer import questions
+from steersman_control.insight.why.cluster.inspector import Inspector
+from steersman_control.insight.why.cluster.source import StateSource
+from steersman_control.insight.why.cluster.view import View
+from steersman_control.registry import REGISTRY, Resource
+from steersman_control.store.history import History
+from steersman_control.store.index import Index
+from steersman_control.store.interface import Cause, Delete, Put, Txn
+from steersman_control.store.mvcc import Mvcc
 from tests.support import objects
 from tests.unit.control.insight.why.agents import Agents
 from tests.unit.control.insight.why.agreement import WithoutHistory, disagreements

@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from control.api import conversion
-from control.registry.custom.kinds import CustomKind, kinds_of
+from steersman_control.api import conversion
+from steersman_control.registry.custom.kinds import CustomKind, kinds_of
 
 STRING = {"type": "string"}
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from control.registry import IGNORE, STRICT, Context, prepare_create, prepare_update
-from control.registry.custom.definitions import DEFINITIONS
-from control.registry.custom.kinds import CustomKind, kinds_of
-from control.registry.scale import scale_warnings
 from steersman.errors import ApiError
+from steersman_control.registry import IGNORE, STRICT, Context, prepare_create, prepare_update
+from steersman_control.registry.custom.definitions import DEFINITIONS
+from steersman_control.registry.custom.kinds import CustomKind, kinds_of
+from steersman_control.registry.scale import scale_warnings
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 CONTEXT = Context(NOW, "uid", "abcde")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.registry.custom.formats import matches_format
+from steersman_control.registry.custom.formats import matches_format
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.registry.custom.jsonpath import find
+from steersman_control.registry.custom.jsonpath import find
 
 DOCUMENT = {"list": [{"a": 1}, {"a": 2}], "map": {"x": {"a": 3}}, "[*]": 4}
 

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.registry.custom.objects import ObjectValidator
-from control.registry.custom.schema import StructuralSchema
-from control.registry.fielderrors import ErrorList
+from steersman_control.registry.custom.objects import ObjectValidator
+from steersman_control.registry.custom.schema import StructuralSchema
+from steersman_control.registry.fielderrors import ErrorList
 
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True, "x-kubernetes-preserve-unknown-fields": True}
 STATUS = {"type": "object", "properties": {"pods": {"type": "array", "items": EMBEDDED}}}

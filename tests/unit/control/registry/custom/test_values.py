@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.registry.custom.schema import StructuralSchema
-from control.registry.custom.values import validate
-from control.registry.fielderrors import ErrorList
+from steersman_control.registry.custom.schema import StructuralSchema
+from steersman_control.registry.custom.values import validate
+from steersman_control.registry.fielderrors import ErrorList
 
 PORT = {"x-kubernetes-int-or-string": True, "anyOf": [{"type": "integer"}, {"type": "string"}]}
 SOURCE = {

@@ -7,9 +7,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from control.registry import REGISTRY, Context, prepare_create, prepare_update
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
+from steersman_control.registry import REGISTRY, Context, prepare_create, prepare_update
 
 CREATED_AT, UPDATED_AT = "2026-03-01T12:00:00Z", "2026-03-01T13:00:00Z"
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import prepare_create
-from control.registry.kinds.autoscaling import ALPHA, HORIZONTAL_POD_AUTOSCALERS, from_v1, to_v1
 from steersman.errors import ApiError
+from steersman_control.registry import prepare_create
+from steersman_control.registry.kinds.autoscaling import ALPHA, HORIZONTAL_POD_AUTOSCALERS, from_v1, to_v1
 
 TARGET = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "a"}
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 60}}}

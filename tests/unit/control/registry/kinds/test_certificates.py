@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from control.registry import REGISTRY, Context, copy, prepare_create, prepare_update, table
 from steersman import ApiError
+from steersman_control.registry import REGISTRY, Context, copy, prepare_create, prepare_update, table
 
 CSR = REGISTRY.find(name="csr")
 NOW = Context(dt.datetime(2026, 1, 1, tzinfo=dt.UTC), "uid", "abcde")

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.ca.certificates import CertificateAuthority
-from control.registry import prepare_create
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
+from steersman_control.ca.certificates import CertificateAuthority
+from steersman_control.registry import prepare_create
 
 AUTHORITY, ROOT = CertificateAuthority.create(SystemClock())
 OTHER = CertificateAuthority.create(SystemClock())[1].certificate.decode()

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import prepare_create
-from control.registry.kinds.events import from_core, to_core
 from steersman.errors import ApiError
+from steersman_control.registry import prepare_create
+from steersman_control.registry.kinds.events import from_core, to_core
 
 TIME = "2026-03-01T12:00:00.000000Z"
 NEW: dict[str, Any] = {

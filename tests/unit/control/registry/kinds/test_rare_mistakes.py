@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.registry.fielderrors import StricterCause
 from steersman.document import Document
 from steersman.errors import ApiError
+from steersman_control.registry.fielderrors import StricterCause
 from tests.unit.control.registry.kinds.examples import (
     CONTAINER,
     DEPLOYMENT,

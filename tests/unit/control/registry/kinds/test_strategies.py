@@ -6,10 +6,10 @@ import base64
 
 import pytest
 
-from control.registry.documents import value_at
-from control.registry.fielderrors import REFUSED_BY_KUBERNETES
 from steersman.document import Document
 from steersman.errors import ApiError
+from steersman_control.registry.documents import value_at
+from steersman_control.registry.fielderrors import REFUSED_BY_KUBERNETES
 from tests.unit.control.registry.kinds.examples import (
     ACCOUNT,
     AUTOSCALER,

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from control.registry import prepare_create
+from steersman_control.registry import prepare_create
 
 PORTS = [{"port": 80}]
 BACKEND = {"service": {"name": "web", "port": {"number": 80}}}

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from control.registry import prepare_update
 from steersman.errors import ApiError
+from steersman_control.registry import prepare_update
 
 CHANGED = "steersman.io/schedule-changed"
 

@@ -6,13 +6,13 @@ import json
 
 import pytest
 
-from control.registry import REGISTRY
-from control.registry.managedfields import APPLY, UPDATE, FieldManager, entries, lastapplied, scale
-from control.registry.managedfields.conflicts import Conflict, conflict_error
-from control.registry.managedfields.ownership import api_versions
-from control.registry.metadata import ANNOTATIONS_LIMIT
 from steersman.errors import Cause
 from steersman_common.changes import LAST_APPLIED
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.managedfields import APPLY, UPDATE, FieldManager, entries, lastapplied, scale
+from steersman_control.registry.managedfields.conflicts import Conflict, conflict_error
+from steersman_control.registry.managedfields.ownership import api_versions
+from steersman_control.registry.metadata import ANNOTATIONS_LIMIT
 
 REPLICAS = {"f:spec": {"f:replicas": {}}}
 DEPLOYMENT = REGISTRY.find(kind="Deployment").ownership

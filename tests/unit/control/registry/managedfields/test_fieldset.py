@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.registry.managedfields import fieldset
-from control.registry.managedfields.fieldset import Fields
+from steersman_control.registry.managedfields import fieldset
+from steersman_control.registry.managedfields.fieldset import Fields
 
 Path = tuple[str, ...]
 paths = st.frozensets(

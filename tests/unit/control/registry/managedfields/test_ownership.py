@@ -7,8 +7,9 @@ from typing import Any
 
 import pytest
 
-from control.registry import REGISTRY
-from control.registry.managedfields import (
+from steersman.errors import ApiError
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.managedfields import (
     APPLY,
     UPDATE,
     FieldManager,
@@ -18,8 +19,7 @@ from control.registry.managedfields import (
     entries_after_update,
     shape_of,
 )
-from control.registry.schemas import Field, Schema
-from steersman.errors import ApiError
+from steersman_control.registry.schemas import Field, Schema
 
 NOW = "2026-03-01T12:00:00Z"
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.registry import REGISTRY
-from control.registry.managedfields import (
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.managedfields import (
     APPLY,
     UPDATE,
     FieldManager,
@@ -15,11 +15,11 @@ from control.registry.managedfields import (
     entries_after_update,
     fieldset,
 )
-from control.registry.managedfields.comparison import compare
-from control.registry.managedfields.configuration import fields_of, merge
-from control.registry.managedfields.pruning import without_fields
-from control.registry.managedfields.schemas import KeyMissingError, shape_of
-from control.registry.schemas import Field, Schema
+from steersman_control.registry.managedfields.comparison import compare
+from steersman_control.registry.managedfields.configuration import fields_of, merge
+from steersman_control.registry.managedfields.pruning import without_fields
+from steersman_control.registry.managedfields.schemas import KeyMissingError, shape_of
+from steersman_control.registry.schemas import Field, Schema
 
 TEXT, NUMBER = Schema("string"), Schema("integer")
 

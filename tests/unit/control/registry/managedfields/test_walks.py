@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from control.registry import REGISTRY
-from control.registry.managedfields import fieldset, review
-from control.registry.managedfields.comparison import added_fields, compare
-from control.registry.managedfields.configuration import fields_of, merge
-from control.registry.managedfields.pruning import without_fields
-from control.registry.managedfields.schemas import KeyMissingError, Shape, shape_of
-from control.registry.schemas import Field, Schema
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.managedfields import fieldset, review
+from steersman_control.registry.managedfields.comparison import added_fields, compare
+from steersman_control.registry.managedfields.configuration import fields_of, merge
+from steersman_control.registry.managedfields.pruning import without_fields
+from steersman_control.registry.managedfields.schemas import KeyMissingError, Shape, shape_of
+from steersman_control.registry.schemas import Field, Schema
 
 DEPLOYMENT = REGISTRY.find(api_version="apps/v1", kind="Deployment").shape
 POD = REGISTRY.find(kind="Pod").shape

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.registry.fielderrors import ErrorList
-from control.registry.policies.compiled import compile_policy, validate_condition
-from control.registry.policies.evaluation import Evaluation, evaluate
+from steersman_control.registry.fielderrors import ErrorList
+from steersman_control.registry.policies.compiled import compile_policy, validate_condition
+from steersman_control.registry.policies.evaluation import Evaluation, evaluate
 
 VALUES = {"object": {"count": 1}, "namespaceObject": {"metadata": {"uid": "1"}}}
 FAILING = [{"expression": "false"}]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.registry import REGISTRY
-from control.registry.policies.typechecking import warnings
+from steersman_control.registry import REGISTRY
+from steersman_control.registry.policies.typechecking import warnings
 
 
 def warnings_of(*plurals: str, **validation: str) -> list[dict[str, Any]]:

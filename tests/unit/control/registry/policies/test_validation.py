@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.registry.fielderrors import ErrorList, added_causes
-from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_POLICIES, POLICIES
-from control.registry.resources import Resource
+from steersman_control.registry.fielderrors import ErrorList, added_causes
+from steersman_control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_POLICIES, POLICIES
+from steersman_control.registry.resources import Resource
 
 RULE = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
 MATCH = {"resourceRules": [RULE]}

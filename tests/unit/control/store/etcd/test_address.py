@@ -1,6 +1,6 @@
 import pytest
 
-from control.store.etcd.address import EtcdAddress, parse
+from steersman_control.store.etcd.address import EtcdAddress, parse
 
 
 def test_an_address_names_members_and_options() -> None:

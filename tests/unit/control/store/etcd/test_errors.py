@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.store.etcd.store import EtcdStore
-from control.store.interface import NoLeaderError
+from steersman_control.store.etcd.store import EtcdStore
+from steersman_control.store.interface import NoLeaderError
 
 
 async def test_a_timeout_is_explained() -> None:

@@ -1,6 +1,6 @@
 import pytest
 
-from control.store.etcd.layout import Header, LayoutError, decode_record, decode_value, encode_value
+from steersman_control.store.etcd.layout import Header, LayoutError, decode_record, decode_value, encode_value
 
 
 def test_values_keep_their_header_and_foreign_ones_are_refused() -> None:

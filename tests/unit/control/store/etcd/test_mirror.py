@@ -2,11 +2,11 @@ import datetime as dt
 
 import pytest
 
-from control.store.etcd.layout import Header, TxnRecord
-from control.store.etcd.mirror import Mirror, Revision, WrittenKey
-from control.store.history import History
-from control.store.interface import CompactedError
-from control.store.mvcc import Budget
+from steersman_control.store.etcd.layout import Header, TxnRecord
+from steersman_control.store.etcd.mirror import Mirror, Revision, WrittenKey
+from steersman_control.store.history import History
+from steersman_control.store.interface import CompactedError
+from steersman_control.store.mvcc import Budget
 
 KEY = "/core/pods/default/web"
 

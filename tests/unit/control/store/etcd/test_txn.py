@@ -1,10 +1,10 @@
-from control.store.encryption import EncryptionKey, ValueCipher
-from control.store.etcd import rpc_pb2 as rpc
-from control.store.etcd.layout import Header, Layout, TxnRecord, decode_record, encode_value
-from control.store.etcd.mirror import revisions
-from control.store.etcd.txn import Fenced, Stale, plan
-from control.store.interface import Cause, Check, Committed, Conflicted, Delete, Put, Txn
 from steersman.clock import SeededEntropy
+from steersman_control.store.encryption import EncryptionKey, ValueCipher
+from steersman_control.store.etcd import rpc_pb2 as rpc
+from steersman_control.store.etcd.layout import Header, Layout, TxnRecord, decode_record, encode_value
+from steersman_control.store.etcd.mirror import revisions
+from steersman_control.store.etcd.txn import Fenced, Stale, plan
+from steersman_control.store.interface import Cause, Check, Committed, Conflicted, Delete, Put, Txn
 
 LAYOUT = Layout("/steersman")
 KEY = "/core/pods/default/web"

@@ -8,10 +8,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from node.runtime.background import BackgroundTasks
-from node.runtime.containers import execs
-from node.runtime.interface import RuntimeFailure
-from node.runtime.stdio import inputs
+from steersman_node.runtime.background import BackgroundTasks
+from steersman_node.runtime.containers import execs
+from steersman_node.runtime.interface import RuntimeFailure
+from steersman_node.runtime.stdio import inputs
 from tests.support.patience import until
 
 

@@ -4,9 +4,9 @@ import os
 
 import pytest
 
-from node.runtime.containers.execusers import become, read_file
-from node.runtime.interface import RuntimeFailure, Security
-from node.runtime.oci.users import OWN_HOME
+from steersman_node.runtime.containers.execusers import become, read_file
+from steersman_node.runtime.interface import RuntimeFailure, Security
+from steersman_node.runtime.oci.users import OWN_HOME
 
 PASSWD = "root:x:0:0::/root:/bin/sh\ntoor:x:0:0::/root:/bin/sh\napp:x:10:20::/home/app:/bin/sh\n"
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.containers import signals
+from steersman_node.runtime.containers import signals
 from tests.support.patience import PATIENCE_S
 
 BLOCK = "signal.pthread_sigmask(signal.SIG_BLOCK, [15])"

@@ -5,12 +5,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from node.runtime import runtime as module
-from node.runtime.containerd import containers_pb2, snapshots_pb2, task_pb2, tasks_pb2
-from node.runtime.containers.records import LABEL
-from node.runtime.interface import ContainerKey, RuntimeFailure
-from node.runtime.oci import spec
 from steersman.clock import ManualClock
+from steersman_node.runtime import runtime as module
+from steersman_node.runtime.containerd import containers_pb2, snapshots_pb2, task_pb2, tasks_pb2
+from steersman_node.runtime.containers.records import LABEL
+from steersman_node.runtime.interface import ContainerKey, RuntimeFailure
+from steersman_node.runtime.oci import spec
 
 
 class Lists:

@@ -2,11 +2,11 @@ import asyncio
 import json
 from types import SimpleNamespace
 
-from node.runtime.images.clusterimages import SILENT_S, ClusterImages, member_addresses
-from node.runtime.images.reference import parse
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.types import EndpointSlice
 from steersman_common.images.errors import RegistryError
+from steersman_node.runtime.images.clusterimages import SILENT_S, ClusterImages, member_addresses
+from steersman_node.runtime.images.reference import parse
 
 WEB = parse("web:v1")
 

@@ -1,9 +1,9 @@
 import hashlib
 import json
 
-from node.runtime.images.pull import describe
-from node.runtime.images.unpack import chain_ids
 from steersman_common.images.manifests import Manifest
+from steersman_node.runtime.images.pull import describe
+from steersman_node.runtime.images.unpack import chain_ids
 
 
 def test_chain_ids_are_those_of_the_image_specification():

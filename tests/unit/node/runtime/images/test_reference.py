@@ -1,7 +1,7 @@
 import pytest
 
-from node.runtime.images.reference import parse
-from node.runtime.interface import INVALID_IMAGE_NAME, RuntimeFailure
+from steersman_node.runtime.images.reference import parse
+from steersman_node.runtime.interface import INVALID_IMAGE_NAME, RuntimeFailure
 
 DIGEST = "sha256:" + "a" * 64
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from node.runtime.oci import cdi
+from steersman_node.runtime.oci import cdi
 
 SPEC = """
 cdiVersion: 0.7.0

@@ -3,8 +3,8 @@ import subprocess
 
 import pytest
 
-from node.runtime.interface import Resources
-from node.runtime.oci import cgroups
+from steersman_node.runtime.interface import Resources
+from steersman_node.runtime.oci import cgroups
 
 
 @pytest.fixture

@@ -2,8 +2,8 @@
 
 import pytest
 
-from node.runtime.interface import Device
-from node.runtime.oci.devices import named_devices
+from steersman_node.runtime.interface import Device
+from steersman_node.runtime.oci.devices import named_devices
 
 
 def test_a_directory_gives_the_devices_that_its_links_name(tmp_path):

@@ -3,9 +3,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.runtime.interface import RuntimeFailure
-from node.runtime.oci import userns
-from node.runtime.oci.namespaces import Namespaces
+from steersman_node.runtime.interface import RuntimeFailure
+from steersman_node.runtime.oci import userns
+from steersman_node.runtime.oci.namespaces import Namespaces
 from tests.support.patience import PATIENCE_S
 
 

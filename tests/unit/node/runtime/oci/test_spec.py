@@ -2,8 +2,9 @@ from dataclasses import replace
 
 import pytest
 
-from node.runtime.containers import signals
-from node.runtime.interface import (
+from steersman_common.kubelet.capabilities import ALL_CAPABILITIES
+from steersman_node.runtime.containers import signals
+from steersman_node.runtime.interface import (
     ContainerKey,
     ContainerSpec,
     Image,
@@ -12,9 +13,8 @@ from node.runtime.interface import (
     Sandbox,
     Security,
 )
-from node.runtime.oci import spec as oci
-from node.runtime.oci.users import User
-from steersman_common.kubelet.capabilities import ALL_CAPABILITIES
+from steersman_node.runtime.oci import spec as oci
+from steersman_node.runtime.oci.users import User
 
 IMAGE = Image("docker.io/library/x:1", "sha256:1", "sha256:2", 1, ("/entry",), ("default",), ("PATH=/img", "A=image"))
 SPEC = ContainerSpec(

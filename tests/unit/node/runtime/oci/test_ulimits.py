@@ -2,9 +2,9 @@
 
 import pytest
 
-from node.runtime.interface import ContainerKey, ContainerSpec, Image, Sandbox
-from node.runtime.oci.spec import HostLimits, process
-from node.runtime.oci.users import User
+from steersman_node.runtime.interface import ContainerKey, ContainerSpec, Image, Sandbox
+from steersman_node.runtime.oci.spec import HostLimits, process
+from steersman_node.runtime.oci.users import User
 
 
 @pytest.mark.parametrize(

@@ -1,8 +1,8 @@
 import pytest
 
-from node.runtime.interface import RuntimeFailure, Security
-from node.runtime.oci.users import User, look_up
 from steersman_common.kubelet.security import with_image_user
+from steersman_node.runtime.interface import RuntimeFailure, Security
+from steersman_node.runtime.oci.users import User, look_up
 
 PASSWD = "root:x:0:0:root:/root:/bin/sh\n# comment\nwww:x:33:34:www:/var/www:/bin/false\nbroken:line\n"
 PASSWD += "77:x:0:0::/:/bin/sh\nhuge:x:4294967295:0::/:/bin/sh\n"

@@ -9,11 +9,11 @@ from contextlib import aclosing, closing
 
 import pytest
 
-from node.runtime.interface import LogOptions
-from node.runtime.stdio import logfiles, loglines, logseek
-from node.runtime.stdio.logreader import LogReader
-from node.runtime.stdio.logs import MAX_FILES, LogFile, LogWriter, frame, rotated, timestamp
 from steersman.clock import ManualClock
+from steersman_node.runtime.interface import LogOptions
+from steersman_node.runtime.stdio import logfiles, loglines, logseek
+from steersman_node.runtime.stdio.logreader import LogReader
+from steersman_node.runtime.stdio.logs import MAX_FILES, LogFile, LogWriter, frame, rotated, timestamp
 from tests.support.patience import PATIENCE_S, until
 
 BLOCK_BYTES = 400

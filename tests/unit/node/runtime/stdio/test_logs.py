@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from node.runtime.interface import LogOptions, NotFound
-from node.runtime.stdio.loglines import Lines
-from node.runtime.stdio.logreader import LogReader
-from node.runtime.stdio.logs import EARLY_OUTPUT_BYTES, MAX_PART_BYTES, LogFile, LogWriter, frame, timestamp
 from steersman.clock import ManualClock
+from steersman_node.runtime.interface import LogOptions, NotFound
+from steersman_node.runtime.stdio.loglines import Lines
+from steersman_node.runtime.stdio.logreader import LogReader
+from steersman_node.runtime.stdio.logs import EARLY_OUTPUT_BYTES, MAX_PART_BYTES, LogFile, LogWriter, frame, timestamp
 from tests.support.patience import PATIENCE_S, until
 
 TIME = "2026-01-02T03:04:05.678901000Z"
@@ -219,7 +219,9 @@ async def test_of_a_container_that_has_written_much_nothing_is_kept(writer, tmp_
 
 
 async def test_an_output_can_be_closed_after_an_unexpected_error(writer, tmp_path, monkeypatch):
-    monkeypatch.setattr("node.runtime.stdio.logs.frame", lambda data, *rest: frame(data.decode().encode(), *rest))
+    monkeypatch.setattr(
+        "steersman_node.runtime.stdio.logs.frame", lambda data, *rest: frame(data.decode().encode(), *rest)
+    )
     for name, data in {"broken": b"\xff", "healthy": b"end\n"}.items():
         os.mkfifo(tmp_path / name)
         writer.open(name, str(tmp_path / f"{name}.log"), {"stdout": tmp_path / name})

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime.interface import LogOptions, OutputLost
-from node.runtime.stdio.logreader import LogReader
-from node.runtime.stdio.logs import MAX_FILES, TAP_BYTES, LogFile, LogWriter, frame
 from steersman.clock import SystemClock
+from steersman_node.runtime.interface import LogOptions, OutputLost
+from steersman_node.runtime.stdio.logreader import LogReader
+from steersman_node.runtime.stdio.logs import MAX_FILES, TAP_BYTES, LogFile, LogWriter, frame
 
 TIME = "2026-01-02T03:04:05.678901000Z"
 COMPLETE = LogOptions(complete=True)

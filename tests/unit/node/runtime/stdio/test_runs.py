@@ -2,8 +2,8 @@
 
 import os
 
-from node.runtime.stdio import runs
-from node.runtime.stdio.logs import MAX_FILE_BYTES, loss_marker
+from steersman_node.runtime.stdio import runs
+from steersman_node.runtime.stdio.logs import MAX_FILE_BYTES, loss_marker
 
 
 def test_the_oldest_runs_expire_first_and_leave_a_marker(tmp_path):

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from control.api.rest.http2.handover import PREFACE_BYTES, filters_after, is_grpc
+from steersman_control.api.rest.http2.handover import PREFACE_BYTES, filters_after, is_grpc
 from tests.support.http2 import frame
 
 SETTINGS = frame(4, 0, 0, bytes(6))

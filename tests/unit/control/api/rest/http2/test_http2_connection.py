@@ -18,12 +18,12 @@ from h2.settings import SettingCodes
 from hyperframe.frame import DataFrame
 from multidict import CIMultiDict
 
-from control.api.rest.http2 import connection, limits, starter, stream
-from control.api.rest.http2.connection import Http2Connection
-from control.api.rest.responses import Response
-from control.api.rest.streams.pod_proxy_subresource import ProxySubresource
 from steersman.clock import SystemEntropy
 from steersman.v1.streams_pb2 import StreamFrame
+from steersman_control.api.rest.http2 import connection, limits, starter, stream
+from steersman_control.api.rest.http2.connection import Http2Connection
+from steersman_control.api.rest.responses import Response
+from steersman_control.api.rest.streams.pod_proxy_subresource import ProxySubresource
 from tests.support.http2 import WIDE_WINDOW, Http2Client, connected
 from tests.support.patience import until
 

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from control.api.rest.streams.channels import STDOUT, ChannelDecoder, Channels, SizeDecoder
-from control.api.rest.streams.command import exit_status, expected_streams, failure_status
-from control.api.rest.streams.log import log_request
-from control.api.rest.streams.websocket import Piece, ProtocolError
 from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import ExecStart, StreamFrame
+from steersman_control.api.rest.streams.channels import STDOUT, ChannelDecoder, Channels, SizeDecoder
+from steersman_control.api.rest.streams.command import exit_status, expected_streams, failure_status
+from steersman_control.api.rest.streams.log import log_request
+from steersman_control.api.rest.streams.websocket import Piece, ProtocolError
 
 V5, V4, OLD64 = Channels("v5.channel.k8s.io"), Channels("v4.channel.k8s.io"), Channels("base64.channel.k8s.io")
 

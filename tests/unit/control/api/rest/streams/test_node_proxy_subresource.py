@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from control.api.authorization import Access
-from control.api.context import ApiContext
-from control.api.leadership import Leadership
-from control.api.requestinfo import Target
-from control.api.rest.streams.node_proxy_subresource import page_start, require_page
-from control.api.rest.streams.service import node_path
-from control.ca.identity import Caller
-from control.registry.kinds.core import NODES
-from control.store.local import LocalStore
 from steersman import ApiError
 from steersman.clock import ManualClock, SeededEntropy
+from steersman_control.api.authorization import Access
+from steersman_control.api.context import ApiContext
+from steersman_control.api.leadership import Leadership
+from steersman_control.api.requestinfo import Target
+from steersman_control.api.rest.streams.node_proxy_subresource import page_start, require_page
+from steersman_control.api.rest.streams.service import node_path
+from steersman_control.ca.identity import Caller
+from steersman_control.registry.kinds.core import NODES
+from steersman_control.store.local import LocalStore
 
 
 class Only:

@@ -7,11 +7,11 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.api.rest.streams import portforward
-from control.api.rest.streams.websocket import Piece
 from steersman import ApiError
 from steersman._streamframes import FRAME_BYTES
 from steersman.v1.streams_pb2 import StreamFrame
+from steersman_control.api.rest.streams import portforward
+from steersman_control.api.rest.streams.websocket import Piece
 from tests.support.patience import PATIENCE_S
 
 

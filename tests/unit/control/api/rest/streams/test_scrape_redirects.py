@@ -7,8 +7,8 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from control.api.rest.streams.pod_proxy_subresource import _relay_response
 from steersman.errors import ApiError
+from steersman_control.api.rest.streams.pod_proxy_subresource import _relay_response
 
 PROXY = "/api/v1/namespaces/shop/pods/http:web:80/proxy/"
 SCRAPER = {"X-Prometheus-Scrape-Timeout-Seconds": "10"}

@@ -7,9 +7,9 @@ import zlib
 
 import pytest
 
-from control.api.rest.streams import spdy
-from control.api.rest.streams.session import BUFFERED, SpdySession
-from control.api.rest.streams.spdy import (
+from steersman_control.api.rest.streams import spdy
+from steersman_control.api.rest.streams.session import BUFFERED, SpdySession
+from steersman_control.api.rest.streams.spdy import (
     FIN,
     MAX_CONTROL,
     MAX_HEADERS,
@@ -24,7 +24,7 @@ from control.api.rest.streams.spdy import (
     Window,
     header_block,
 )
-from control.api.rest.streams.spdy_dictionary import DICTIONARY
+from steersman_control.api.rest.streams.spdy_dictionary import DICTIONARY
 
 
 class Client:

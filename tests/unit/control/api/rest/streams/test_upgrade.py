@@ -6,9 +6,9 @@ import aiohttp
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from control.api.rest.streams.links import with_prefix, with_prefix_encoded
-from control.api.rest.streams.pod_proxy_subresource import ForwardedResponse, forwarded_headers
-from control.api.rest.streams.upgrade import join, upgrade_headers
+from steersman_control.api.rest.streams.links import with_prefix, with_prefix_encoded
+from steersman_control.api.rest.streams.pod_proxy_subresource import ForwardedResponse, forwarded_headers
+from steersman_control.api.rest.streams.upgrade import join, upgrade_headers
 
 
 async def echo(request: web.Request) -> web.StreamResponse:

@@ -7,7 +7,15 @@ import random
 import pytest
 from aiohttp import WSMsgType
 
-from control.api.rest.streams.websocket import FINAL, MASKED, WHOLE_BYTES, Control, FrameParser, Piece, frame_header
+from steersman_control.api.rest.streams.websocket import (
+    FINAL,
+    MASKED,
+    WHOLE_BYTES,
+    Control,
+    FrameParser,
+    Piece,
+    frame_header,
+)
 
 READ_BYTES = 20_000
 

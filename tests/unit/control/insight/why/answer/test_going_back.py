@@ -2,11 +2,11 @@
 
 import pytest
 
-from control.images.names import NamedImage
-from control.insight.why.answer import questions
-from control.insight.why.cluster.view import Tag
-from control.registry import REGISTRY
 from steersman.clock import rfc3339
+from steersman_control.images.names import NamedImage
+from steersman_control.insight.why.answer import questions
+from steersman_control.insight.why.cluster.view import Tag
+from steersman_control.registry import REGISTRY
 from tests.unit.control.insight.why.situations import OWNED, deployed
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts
 

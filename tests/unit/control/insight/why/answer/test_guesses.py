@@ -2,10 +2,10 @@
 
 import pytest
 
-from control.insight.why.answer import overview
-from control.insight.why.clues import graph
-from control.insight.why.investigate.examination import explanations
 from steersman.clock import rfc3339
+from steersman_control.insight.why.answer import overview
+from steersman_control.insight.why.clues import graph
+from steersman_control.insight.why.investigate.examination import explanations
 from tests.unit.control.insight.why.situations import WEB, deployed, service, site, spec
 from tests.unit.control.insight.why.world import START, Scene, node, pod, waiting
 

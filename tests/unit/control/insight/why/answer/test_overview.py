@@ -7,11 +7,11 @@ from unittest import mock
 
 import pytest
 
-from control.insight.health import health_of
-from control.insight.why.answer import overview
-from control.insight.why.cluster.source import StateSource
 from steersman.types import Event
 from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
+from steersman_control.insight.health import health_of
+from steersman_control.insight.why.answer import overview
+from steersman_control.insight.why.cluster.source import StateSource
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, service, site
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, waiting
 
@@ -250,7 +250,7 @@ def test_each_object_is_judged_once(monkeypatch: pytest.MonkeyPatch) -> None:
         judged.append(document["metadata"]["name"])
         return health_of(resource, document, cluster)
 
-    monkeypatch.setattr("control.insight.health.health_of", counted)
+    monkeypatch.setattr("steersman_control.insight.health.health_of", counted)
     world = Scene()
     world.put(pod("web", crashed(1)))
     overview.answer(world.view(), "default", lambda: False)

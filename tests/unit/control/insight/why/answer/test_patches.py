@@ -4,9 +4,9 @@ import copy
 
 import pytest
 
-from control.registry import REGISTRY, strategic
 from steersman.clock import rfc3339
 from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
+from steersman_control.registry import REGISTRY, strategic
 from tests.unit.control.insight.why.situations import RUNNING, WEB, service, site
 from tests.unit.control.insight.why.world import START, Scene, node, pod, waiting
 

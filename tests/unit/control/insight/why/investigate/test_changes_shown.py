@@ -1,6 +1,6 @@
 """An answer shows only the changes and differences that can have led to its problem."""
 
-from control.insight.why.clues import graph, timeline
+from steersman_control.insight.why.clues import graph, timeline
 from tests.unit.control.insight.why.situations import OWNED, running, spec
 from tests.unit.control.insight.why.world import Scene, crashed, pod, texts
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from control.insight.why.clues import errors
-from control.insight.why.wording import abridged
+from steersman_control.insight.why.clues import errors
+from steersman_control.insight.why.wording import abridged
 from tests.unit.control.insight.why.situations import OWNED, SECRET, failing, running
 from tests.unit.control.insight.why.world import crashed, pod
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from control.insight.why.answer import questions
-from control.registry import REGISTRY
+from steersman_control.insight.why.answer import questions
+from steersman_control.registry import REGISTRY
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod, texts
 
 OBJECTS = """

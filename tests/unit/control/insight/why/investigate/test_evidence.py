@@ -4,10 +4,10 @@ import base64
 
 import pytest
 
-from control.insight.why.answer import overview
-from control.registry import REGISTRY
 from steersman.clock import rfc3339
 from steersman_common.nodes.inspections import ListSockets, MeasurePod, Socket, Sockets
+from steersman_control.insight.why.answer import overview
+from steersman_control.registry import REGISTRY
 from tests.unit.control.insight.why.situations import OWNER, RUNNING, WEB, deployed, measured_application, service, spec
 from tests.unit.control.insight.why.world import START, Scene, above_evidence, crashed, node, pod, texts, waiting
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from control.insight.why.clues import graph, story, timeline
 from steersman.clock import rfc3339
 from steersman_common.volumes.data import RESTORING
 from steersman_common.volumes.local import UNPROTECTED
+from steersman_control.insight.why.clues import graph, story, timeline
 from tests.unit.control.insight.why.situations import OWNER, RUNNING, WEB, deployed, spec
 from tests.unit.control.insight.why.world import ALICE, START, Scene, above_evidence, crashed, pod, texts
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.insight.why.clues import errors
 from steersman_common.nodes.inspections import MeasurePod
+from steersman_control.insight.why.clues import errors
 from tests.unit.control.insight.why.situations import RUNNING, failing, running
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod
 

@@ -13,9 +13,9 @@ import re
 import pytest
 import yaml
 
-from control.api.reads.logtails import LINES
-from control.insight.why.answer import overview
 from steersman_common.nodes.inspections import ListSockets, MeasurePod, Sockets
+from steersman_control.api.reads.logtails import LINES
+from steersman_control.insight.why.answer import overview
 from tests.e2e.diagnoses.cases import HERE
 from tests.unit.control.insight.why.situations import RUNNING, failing
 from tests.unit.control.insight.why.world import crashed

@@ -2,8 +2,8 @@
 
 import pytest
 
-from control.insight.why.answer import overview
 from steersman_common.nodes.inspections import MeasurePaths, PathFault
+from steersman_control.insight.why.answer import overview
 from tests.unit.control.insight.why.situations import env
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod
 

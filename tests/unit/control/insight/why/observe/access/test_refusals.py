@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.insight.why.observe.access import refusals
+from steersman_control.insight.why.observe.access import refusals
 from tests.unit.control.insight.why.situations import deployed
 from tests.unit.control.insight.why.world import Scene, texts
 

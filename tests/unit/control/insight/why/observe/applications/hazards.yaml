@@ -1,4 +1,4 @@
-# One case for each rule in control/insight/why/observe/applications/hazards.py. test_hazards.py describes the format.
+# One case for each rule in control/steersman_control/insight/why/observe/applications/hazards.py. test_hazards.py describes the format.
 memory-near-limit:
   given: {container: {resources: {limits: {memory: 100Mi}}}, load: {memory_bytes: 95, memory_limit: 100}}
   cause: uses 95% of its memory limit of 100Mi

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from control.insight.why.answer import overview
-from control.insight.why.clues.ignored import IGNORE
 from steersman._mergepatch import merge_patch
 from steersman_common.nodes.inspections import CountBackends
+from steersman_control.insight.why.answer import overview
+from steersman_control.insight.why.clues.ignored import IGNORE
 from tests.unit.control.insight.why import world as objects
 from tests.unit.control.insight.why.situations import LABELS, RUNNING, measured_application
 from tests.unit.control.insight.why.world import pod, texts

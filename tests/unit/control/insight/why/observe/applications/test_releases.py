@@ -3,11 +3,11 @@
 import msgspec
 import pytest
 
-from control.insight.why.answer import overview
 from steersman.clock import rfc3339_micro
 from steersman_common.pods import composereleases
 from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.pods.composereleases import Release, State
+from steersman_control.insight.why.answer import overview
 from tests.unit.control.insight.why.world import Scene
 
 CRASH = "service web exited with code 1"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from control.insight.why.answer import overview
-from control.insight.why.clues.ignored import IGNORE
 from steersman_common.nodes.inspections import MeasurePod
+from steersman_control.insight.why.answer import overview
+from steersman_control.insight.why.clues.ignored import IGNORE
 from tests.unit.control.insight.why.situations import env
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod
 

@@ -4,8 +4,8 @@ import datetime as dt
 
 import pytest
 
-from control.autoscale.steps import CONDITION, Step
 from steersman.clock import rfc3339
+from steersman_control.autoscale.steps import CONDITION, Step
 from tests.unit.control.insight.why.situations import OWNED, WEB, deployed, service
 from tests.unit.control.insight.why.world import START, Scene, pod
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from control.insight.why.answer import questions
 from steersman.answers import Answer
 from steersman_common.nodes.inspections import Url
+from steersman_control.insight.why.answer import questions
 from tests.unit.control.insight.why.world import Scene
 
 

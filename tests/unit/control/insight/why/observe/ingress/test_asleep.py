@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.ingress import holding
-from control.insight import healthreport
 from steersman.types.proxy import ASLEEP, STOPPED
 from steersman_common.network.holding import HOLD_REQUESTS
 from steersman_common.nodes.inspections import FindRoute, Response, SendRequest
+from steersman_control.ingress import holding
+from steersman_control.insight import healthreport
 from tests.unit.control.insight.why.observe.ingress.asking import ask
 from tests.unit.control.insight.why.situations import ROUTE, ROUTING, deployed, site
 from tests.unit.control.insight.why.world import Scene, texts

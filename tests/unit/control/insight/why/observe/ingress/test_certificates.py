@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import datetime as dt
 
-from control.ingress.acme import secrets
-from node.envoy.secrets import LIFE, self_signed
+from steersman_control.ingress.acme import secrets
+from steersman_node.envoy.secrets import LIFE, self_signed
 from tests.unit.control.insight.why.tls import tls_secret
 from tests.unit.control.insight.why.world import Scene
 

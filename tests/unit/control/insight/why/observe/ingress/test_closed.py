@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from control.ingress.nginx.values import PREFIX
 from steersman_common.components import switches
 from steersman_common.components.switches import Detection
 from steersman_common.nodes.inspections import FindRoute
+from steersman_control.ingress.nginx.values import PREFIX
 from tests.unit.control.insight.why.observe.ingress.asking import ask
 from tests.unit.control.insight.why.situations import ROUTING, site
 

@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 import pytest
 from msgspec.structs import replace
 
-from control.ingress.takenports import PORT_TAKEN, STATUS_ERROR
-from control.insight.why.answer import questions
 from steersman.answers import Answer
 from steersman.types.proxy import Redirect
 from steersman_common.nodes.inspections import FindRoute, SendRequest, Url
+from steersman_control.ingress.takenports import PORT_TAKEN, STATUS_ERROR
+from steersman_control.insight.why.answer import questions
 from tests.unit.control.insight.why.situations import ROUTE, ROUTING, site
 from tests.unit.control.insight.why.world import Scene, texts
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from control.insight.why.answer import overview
-from control.insight.why.cluster.inspector import Inspector
 from steersman.types.proxy import Redirect
 from steersman_common.nodes.inspections import FindRoute, Response, Routing, SendRequest, Url
+from steersman_control.insight.why.answer import overview
+from steersman_control.insight.why.cluster.inspector import Inspector
 from tests.unit.control.insight.why.observe.ingress.asking import ask
 from tests.unit.control.insight.why.situations import DAY, ROUTE, ROUTING, site, with_certificate
 from tests.unit.control.insight.why.world import START, texts

@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from control.insight.why.answer.questions import answer_url
 from steersman_common.annotations import ACME_ENABLED
 from steersman_common.nodes.inspections import Certificate, FindRoute, ListSockets, Socket, Sockets, Url
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_control.insight.why.answer.questions import answer_url
 from tests.unit.control.insight.why.situations import ROUTING, WEB, service, site
 
 

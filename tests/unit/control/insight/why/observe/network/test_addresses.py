@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from control.insight.why.answer import overview
 from steersman.types.proxy import PathMatch, RequestMatch, Rewrite
 from steersman_common.nodes.inspections import FindRoute, Response, SendRequest
+from steersman_control.insight.why.answer import overview
 from tests.unit.control.insight.why.situations import ROUTE, ROUTING, WEB, client_and_service, env, failing, site
 from tests.unit.control.insight.why.world import above_evidence, pod
 

@@ -6,15 +6,15 @@ import datetime as dt
 
 import pytest
 
-from control.insight.health import State
-from control.insight.health.workloads import of_replicated
-from control.insight.why.cluster.view import cluster_of
 from steersman.clock import rfc3339
 from steersman.types import Node, ReplicaSet
 from steersman_common.checks.health import judge_silences
 from steersman_common.nodes import silences
 from steersman_common.nodes.silences import Silence
 from steersman_common.pods import failover
+from steersman_control.insight.health import State
+from steersman_control.insight.health.workloads import of_replicated
+from steersman_control.insight.why.cluster.view import cluster_of
 from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
 REBOOTED = "node node-1 was silent for 40s: it rebooted"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from control.insight.why.answer import overview
 from steersman.document import Document
 from steersman.types import Node
 from steersman_common.checks.health import HOST_CHECK_FAILED, judge_nodes
 from steersman_common.nodes import conditionfields
 from steersman_common.nodes.conditionfields import FailedPath, PodNetworkProblem
 from steersman_common.nodes.inspections import Connect, MeasurePaths, PathFault
+from steersman_control.insight.why.answer import overview
 from tests.support.conditions import with_fields
 from tests.unit.control.insight.why.situations import LOST, OK, OWNER, WEB, client_and_service, deployed, service
 from tests.unit.control.insight.why.world import Scene, node, pod, texts

@@ -4,9 +4,9 @@ import datetime as dt
 
 import pytest
 
-from control.insight.why.answer import overview
 from steersman.clock import rfc3339
 from steersman_common.annotations import EXPECTED_UNREADY
+from steersman_control.insight.why.answer import overview
 from tests.unit.control.insight.why.situations import OWNED, RUNNING, WEB, running, service, spec
 from tests.unit.control.insight.why.world import START, Scene, crashed, node, pod, waiting
 

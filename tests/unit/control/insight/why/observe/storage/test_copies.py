@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.transport.questions import ListVolumes
 from steersman_common.volumes import local
 from steersman_common.volumes.data import HELD, RESTORING
+from steersman_control.transport.questions import ListVolumes
 from tests.unit.control.insight.why.storage import CLAIM, with_claim, with_missing_data
 from tests.unit.control.insight.why.world import Scene, node, texts
 

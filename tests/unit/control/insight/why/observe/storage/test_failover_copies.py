@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from control.transport.questions import ListVolumes
 from steersman.document import Document
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import HELD, LACKS_FILES
 from steersman_common.wellknown import HOSTNAME
+from steersman_control.transport.questions import ListVolumes
 from tests.unit.control.insight.why.world import Scene, node, pod, texts
 
 

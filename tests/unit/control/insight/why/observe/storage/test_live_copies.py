@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from control.insight.state import storage
 from steersman_common.backups.results import ACCEPT_LIVE, LIVE_COPY, OPT_OUT
+from steersman_control.insight.state import storage
 from tests.unit.control.insight.why.world import Scene
 
 

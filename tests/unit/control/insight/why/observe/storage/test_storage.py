@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from control.views import kinds as views
 from steersman.types import KubeObject
 from steersman_common.volumes import holds, local
 from steersman_common.volumes.local import SELECTED_NODE
+from steersman_control.views import kinds as views
 from tests.unit.control.insight.why.storage import CLAIM, add_volume, with_claim, with_missing_data
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod, texts, waiting
 

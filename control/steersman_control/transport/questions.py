@@ -1,0 +1,62 @@
+"""Asks a node's agent one question over a stream, for `steer why` and for the leader's search for volumes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import NamedTuple
+from urllib.parse import urlencode
+
+import msgspec
+
+from steersman.answers import Finding
+from steersman.v1.streams_pb2 import InspectStart, PageStart, StreamFrame
+from steersman_common.nodes import inspections
+from steersman_control.transport.duplex import Duplex, OpenStream
+
+
+class ListVolumes(NamedTuple):
+    """Asks for an agent's page `volumes`."""
+
+    parents: tuple[str, ...]
+
+
+Question = inspections.Question | ListVolumes
+
+
+@dataclass(frozen=True, slots=True)
+class Unchecked:
+    """Why a node was not asked, or did not answer."""
+
+    reason: str
+
+    is_timeout: bool = False
+
+    def finding(self, step: str) -> Finding:
+        return Finding(text=f"{step}: not checked, because {self.reason}")
+
+
+async def ask_agent(open_stream: OpenStream, node: str, question: Question) -> bytes | Unchecked:
+    """Return an agent's reply, or why there is none. It has no time limit. Raises ApiError."""
+    duplex = await open_stream(_first_frame(node, question))
+    try:
+        return await _reply(duplex, node)
+    finally:
+        await duplex.close()
+
+
+def _first_frame(node: str, question: Question) -> StreamFrame:
+    if isinstance(question, ListVolumes):
+        query = urlencode({"parent": question.parents}, doseq=True)
+        return StreamFrame(page=PageStart(node=node, path="volumes", query=query))
+    return StreamFrame(inspect=InspectStart(node=node, question=msgspec.json.encode(question)))
+
+
+async def _reply(duplex: Duplex, node: str) -> bytes | Unchecked:
+    reply = b""
+    while (frame := await duplex.receive()) is not None:
+        if frame.HasField("exit"):
+            return reply
+        if frame.HasField("refused"):
+            return Unchecked(frame.refused.message)
+        reply += frame.stdout
+    return Unchecked(f"the connection to node {node} was lost")

@@ -1,1 +1,0 @@
-"""Prometheus and Grafana for a cluster: their configuration, and the commands that install them."""

@@ -1,1 +1,0 @@
-"""Stubs of the part of Envoy's API that the agent uses, generated from `proto/node/envoy/api/`."""
