@@ -27,6 +27,7 @@ from steersman.document import annotations_of
 from steersman.transport import GrpcTransport
 from steersman.types import Node
 from steersman_common import strictpath
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.network.ipfamilies import host_port
 from steersman_common.settings import spelled_out
 from steersman_control.ca import encryption_keys, files
@@ -50,7 +51,6 @@ from steersman_storage.backup.contents.selection import of_kind
 from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.restoring.restore import Outcome, Restorer
 from steersman_storage.backup.restoring.restoreplan import RestoreOptions
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import Progress
 
 KUBELET_PORT: Final = 10250

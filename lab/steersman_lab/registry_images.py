@@ -14,14 +14,14 @@ from concurrent.futures import Future
 
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
+from steersman_common.clusterimages import retries
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.reference import Reference, parse
 from steersman_lab import images
 from steersman_lab.balancer import enter_network
 from steersman_lab.images import BuiltImage, File
 from steersman_lab.topology import LAB_REGISTRY, REGISTRY_PORT, LabError, Topology
-from steersman_storage.images import retries
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 REGISTRY_START_S = 30.0  # allows for a busy machine; the registry normally answers in under a second
 BUSYBOX_TAGS = ("latest", "1.36")

@@ -1,4 +1,4 @@
-"""Operations on a cluster's data through its API: backups, volumes and images. Private.
+"""Operations on a cluster's data through its API: backups and volumes. Private.
 
 `steer`, the leader's child processes, the installer and labs all use this package. It never imports the command line.
 

@@ -246,7 +246,8 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     # Storage operations.
     f"{_STORAGE}/": ("sim/cli",),
     f"{_STORAGE}/backup/": ("integration/backup", "e2e/backups/test_backup.py::test_the_drill_restores_its_rows"),
-    f"{_STORAGE}/images/": _IMAGES,
+    f"{_STORAGE}/imageroom": _IMAGES,
+    f"{_COMMON}/clusterimages/": _IMAGES,
     f"{_STORAGE}/updates.py": ("sim/cli/test_concurrent_writers.py",),
     f"{_STORAGE}/volumes/": ("integration/rest/test_volume_commands.py", "e2e/volumes/test_interrupted_move.py"),
     # Libraries.

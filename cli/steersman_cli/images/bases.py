@@ -20,6 +20,7 @@ from steersman_cli.images.dockerfile.parser import parse as parse_dockerfile
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.machine.offline import offline
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.hosts import user_hosts
 from steersman_common.images.manifests import Manifest
@@ -28,7 +29,6 @@ from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.images.remote import RemoteImage
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 class StandIn(NamedTuple):

@@ -24,14 +24,15 @@ from steersman.kubeconfig import server_of
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.localimage import LocalImage
 from steersman_cli.machine import debian
+from steersman_common.clusterimages import failover
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
 from steersman_common.network import ipfamilies
 from steersman_common.process import scratch
 from steersman_common.text import shell
 from steersman_common.transport import https
-from steersman_storage.images import failover, room
-from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_storage import imageroom
 
 # Containers of a build share the host's network and need no runtime; Docker's format keeps HEALTHCHECK.
 BUILD = ("build", "--isolation", "chroot", "--format", "docker", "--layers")
@@ -89,7 +90,7 @@ class Buildah:
         self._server = server
         self._certificates = certificates
         self._registries = registries
-        self._room = room.ScratchRoom.of(cluster)
+        self._room = imageroom.ScratchRoom.of(cluster)
 
     def build(
         self,
@@ -214,7 +215,7 @@ class Buildah:
         if environment.get("HTTPS_PROXY") or environment.get("https_proxy"):  # the cluster is never behind the proxy
             excluded = environment.get("NO_PROXY") or environment.get("no_proxy")
             environment["NO_PROXY"] = environment["no_proxy"] = ",".join(filter(None, (excluded, self._server)))
-        scratch_room = self._room if words[0] in _WRITING else room.ScratchRoom()
+        scratch_room = self._room if words[0] in _WRITING else imageroom.ScratchRoom()
         if code := scratch_room.run(command, environment, stdout):
             raise BuildError(f"{self._program} {words[0]} failed with exit code {code}: see above{_rootless_advice()}")
 

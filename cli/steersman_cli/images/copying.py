@@ -9,6 +9,9 @@ from functools import partial
 
 import click
 
+from steersman_common.clusterimages import retries
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.stored import stored_manifests
 from steersman_common.images import logins
 from steersman_common.images.client import Client
 from steersman_common.images.errors import Cause, RegistryError
@@ -19,9 +22,6 @@ from steersman_common.images.reference import Reference
 from steersman_common.images.remote import RemoteImage
 from steersman_common.images.transport import CHUNK_BYTES
 from steersman_common.text.shell import shell_command
-from steersman_storage.images import retries
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.stored import stored_manifests
 
 Progress = Callable[[str], None]
 

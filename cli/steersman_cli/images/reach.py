@@ -8,13 +8,13 @@ from typing import Final
 
 from steersman.document import Document
 from steersman.errors import ApiError
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.foreign.fields import pod_templates
 from steersman_common.images import namespaces
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 MAX_NAMED: Final = 10  # workloads in one warning
 WORKLOADS: Final = {

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Sequence
 
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.stored import stored_manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import ignoring
 from steersman_common.wellknown import ARCH_LABEL
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.stored import stored_manifests
 
 
 def choose(stated: Sequence[Platform], registry: ClusterRegistry, say: Callable[[str], None]) -> list[Platform]:

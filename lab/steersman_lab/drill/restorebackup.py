@@ -14,6 +14,7 @@ from steersman import Client, streams
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman_cli.machine.progress import Progress
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_lab import cluster
 from steersman_lab.drill.lostdisk import POD, ROWS, database, eventually
 from steersman_lab.drill.verdict import Promise, Verdict
@@ -24,7 +25,6 @@ from steersman_storage.backup.restoring.restore import Restorer
 from steersman_storage.backup.restoring.restoreplan import RestoreOptions
 from steersman_storage.backup.saving.create import Creator
 from steersman_storage.backup.verifying import verification
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 NAME: Final = "restore-backup"
 MAX_FREEZE_S: Final = 60

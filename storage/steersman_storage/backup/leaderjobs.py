@@ -40,6 +40,7 @@ from steersman_common import strictpath
 from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
 from steersman_common.backups.results import ACCEPT_LIVE_ADVICE, OPT_OUT
 from steersman_common.backups.retention import Retention
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.process import memory
 from steersman_storage.backup.contents import catalog, livecopies
 from steersman_storage.backup.noderecovery.job import StepReporter, recover
@@ -49,7 +50,6 @@ from steersman_storage.backup.repository.restic import BackupError, Restic
 from steersman_storage.backup.saving.create import Creator
 from steersman_storage.backup.saving.volumesaving import Mode
 from steersman_storage.backup.verifying import rotation, verification
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.orphaned import VolumeError
 from steersman_storage.volumes.transfer import Progress
 

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import Any
 
 from steersman.document import Document
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
 from steersman_lab import cluster, images
 from steersman_lab.drill.applications import stateful_set
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from tests.e2e.raised import Lab, eventually
 from tests.support.ports import free_ports
 

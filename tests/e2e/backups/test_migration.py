@@ -27,9 +27,9 @@ from steersman.clock import SystemEntropy
 from steersman.document import Document
 from steersman_cli.migration.reader import DEFAULT_IMAGE as TOOLS
 from steersman_cli.migration.reader import READER_LABEL
+from steersman_common.clusterimages.archives import ArchiveWriter
 from steersman_common.images.reference import parse
 from steersman_lab import images
-from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e.advice import follow
 from tests.e2e.backups import realkubernetes
 from tests.e2e.backups.backup import IMAGE, PSQL, postgres_image

@@ -22,9 +22,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from steersman_common.clusterimages.archives import ArchiveWriter
 from steersman_common.images.reference import parse
 from steersman_lab.images import MANIFEST_TYPE, BuiltImage, File, build, busybox_files
-from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e import dockerengine, labs
 from tests.e2e.raised import Lab
 from tests.support.copies import quick_steer

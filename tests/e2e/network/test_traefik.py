@@ -19,11 +19,11 @@ import yaml
 
 from steersman.types import Service
 from steersman.types.ingress import Ingress
+from steersman_common.clusterimages.archives import ArchiveWriter
 from steersman_common.components import switches
 from steersman_common.images.reference import parse
 from steersman_common.notfound import ignoring
 from steersman_lab import images
-from steersman_storage.images.archives import ArchiveWriter
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.support import addons

@@ -3,7 +3,7 @@
 import hashlib
 import json
 
-from steersman_storage.images import retries
+from steersman_common.clusterimages import retries
 
 OCI = "application/vnd.oci.image.manifest.v1+json"
 

@@ -12,10 +12,10 @@ from steersman.config import ClusterConfig
 from steersman_cli.commands.workloads.rollout_history import _check_image
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _images, builds
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
 from steersman_common.pods.compose import IMAGE_DIGEST
 from steersman_common.pods.composereleases import Image, Release, State
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from tests.integration.registries import noisy_image
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from steersman.errors import ApiError
+from steersman_common.clusterimages import failover
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
-from steersman_storage.images import failover
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from tests.integration.api.images import digest_of, layer_of, push
 from tests.support.patience import wait_until
 from tests.support.ports import free_ports

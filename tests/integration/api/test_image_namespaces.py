@@ -12,10 +12,10 @@ import pytest
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman_cli.images import reach
+from steersman_common.clusterimages import retries
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.namespaces import qualified
 from steersman_common.images.reference import parse
-from steersman_storage.images import retries
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from tests.integration.registries import index_of, noisy_image
 from tests.support.patience import wait_until
 

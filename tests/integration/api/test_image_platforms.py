@@ -20,11 +20,11 @@ from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.building import builders, foreign
 from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.dockerfile.request import Request
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.stored import stored_manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
 from steersman_lab import images
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.stored import stored_manifests
 from tests.e2e import dockerengine
 from tests.integration.registries import docker_registry
 

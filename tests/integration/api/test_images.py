@@ -14,13 +14,13 @@ import pytest
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman_cli.images import bases, copying
+from steersman_common.clusterimages import transfer
+from steersman_common.clusterimages.archives import ArchiveWriter, opened
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
 from steersman_lab import images as made
-from steersman_storage.images import transfer
-from steersman_storage.images.archives import ArchiveWriter, opened
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from tests.integration.api.images import OCI, described, digest_of, layer_of, push
 from tests.integration.registries import MockRegistry, docker_registry, index_of, noisy_image
 from tests.support.patience import until, wait_until

@@ -41,6 +41,7 @@ from steersman_cli.framework.progress import TransferProgress, on_interrupt
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_common.backups.results import ACCEPT_LIVE_ADVICE
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.text.shell import shell_command
 from steersman_storage.backup.contents import catalog, listing, livecopies
@@ -55,7 +56,6 @@ from steersman_storage.backup.restoring.restoreplan import RestoreOptions
 from steersman_storage.backup.saving.create import Creator
 from steersman_storage.backup.saving.volumesaving import Mode
 from steersman_storage.backup.verifying import ledger, verification
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import format_size
 
 CLAIMS_TIMEOUT_S: Final = 15.0  # how long `prune` waits for the cluster

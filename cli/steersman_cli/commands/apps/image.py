@@ -27,13 +27,13 @@ from steersman_cli.images import buildah, copying, reach, targets
 from steersman_cli.images.building import builders, choice
 from steersman_cli.images.building.publishing import Publisher
 from steersman_cli.images.dockerfile.request import Request
+from steersman_common.clusterimages import archives, transfer
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry, StoredImage
 from steersman_common.images import namespaces
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse, short_digest
 from steersman_common.text.shell import shell_command
-from steersman_storage.images import archives, transfer
-from steersman_storage.images.cluster_registry import ClusterRegistry, StoredImage
-from steersman_storage.images.room import ScratchRoom
+from steersman_storage.imageroom import ScratchRoom
 
 
 class _ImageName(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click

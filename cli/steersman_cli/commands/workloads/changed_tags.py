@@ -18,12 +18,12 @@ from steersman.undoing import Undoing
 from steersman_cli.framework.session import Session
 from steersman_cli.images import reach
 from steersman_cli.revisions import current_revision, revision_of_template, revisions
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.history import TagHistory
 from steersman_common.images import namespaces
 from steersman_common.images.reference import ImageNameError, Reference, short_digest
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.history import TagHistory
 
 
 async def since(session: Session, workload: Document, time: str) -> list[str]:

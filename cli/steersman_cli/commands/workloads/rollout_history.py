@@ -69,7 +69,7 @@ def _check_image(session: Session, workload: Document, number: int) -> None:
     name, digest = compose.image_of(template)
     if not digest or digest != (template["metadata"].get("annotations") or {}).get(compose.IMAGE_DIGEST):
         return
-    from steersman_storage.images.cluster_registry import ClusterRegistry  # noqa: PLC0415 - few rollouts need it
+    from steersman_common.clusterimages.cluster_registry import ClusterRegistry  # noqa: PLC0415 - few rollouts need it
 
     cluster = replace(session.registry_config(), image_namespace=metadata["namespace"])
     with ignoring("Forbidden", "MethodNotAllowed"), ClusterRegistry.of(cluster) as registry:

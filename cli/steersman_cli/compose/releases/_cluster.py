@@ -10,7 +10,7 @@ from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.types import Node
-from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 
 
 async def allowed_sysctls(client: AsyncClient, cluster: ClusterConfig, names: Collection[str]) -> set[str]:

@@ -7,7 +7,7 @@ The registry and backups keep only tagged images for good. So each image of a re
 from __future__ import annotations
 
 # Only a new release tags images.
-__lazy_modules__ = ["steersman_storage.images"]
+__lazy_modules__ = ["steersman_common.clusterimages"]
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -16,12 +16,12 @@ from steersman.config import ClusterConfig
 from steersman_cli.compose.conversion._services import image_of
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _pinning
+from steersman_common.clusterimages import transfer
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry, StoredImage
 from steersman_common.images.manifests import Manifest
 from steersman_common.images.reference import Reference, parse, short_digest
 from steersman_common.notfound import ignoring
 from steersman_common.pods.composereleases import Image, Release
-from steersman_storage.images import transfer
-from steersman_storage.images.cluster_registry import ClusterRegistry, StoredImage
 
 
 def in_namespace(cluster: ClusterConfig) -> ClusterConfig:

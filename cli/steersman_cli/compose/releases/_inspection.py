@@ -18,11 +18,11 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.compose.releases._states import POLL_S, Container
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.stored import stored_manifests
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import ignoring
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, IMAGE_INSPECTED, ContainerOptions
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.stored import stored_manifests
 
 INSPECTS: Final = "compose.steersman.io/inspects-image"  # label of such a pod: its project
 _NO_COMMAND: Final = "/steersman-inspects-this-image"  # never run; an image may have no command of its own

@@ -11,8 +11,8 @@ from steersman_cli.compose.conversion._services import image_of
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _images
 from steersman_cli.images import targets
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 def unbuilt(project: Project, cluster: ClusterConfig, services: Sequence[str]) -> list[str]:

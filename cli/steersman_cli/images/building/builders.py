@@ -26,11 +26,11 @@ from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.ignore import Patterns
 from steersman_cli.images.localimage import LocalImage
 from steersman_cli.machine.offline import offline
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
 from steersman_common.process.scratch import scratch_directory
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.room import ScratchRoom
+from steersman_storage.imageroom import ScratchRoom
 
 
 class Backend(Protocol):

@@ -30,6 +30,8 @@ from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.localimage import LocalImage
+from steersman_common.clusterimages import archives, stored, transfer
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images import platforms
 from steersman_common.images.errors import RegistryError
@@ -37,9 +39,7 @@ from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.notfound import ignoring
 from steersman_common.process.scratch import scratch_directory
-from steersman_storage.images import archives, stored, transfer
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.room import ScratchRoom
+from steersman_storage.imageroom import ScratchRoom
 
 BASES = "steersman.invalid/base"  # a domain that never resolves
 

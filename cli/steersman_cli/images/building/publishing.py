@@ -18,10 +18,10 @@ from steersman_cli.images import reach, targets
 from steersman_cli.images.building import foreign
 from steersman_cli.images.building.builders import Builder
 from steersman_cli.images.dockerfile.request import Request
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images import manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 @dataclass(frozen=True, slots=True)

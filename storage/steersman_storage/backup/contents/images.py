@@ -14,15 +14,15 @@ from itertools import chain
 from pathlib import Path
 from typing import IO, Final, cast
 
+from steersman_common.clusterimages import archives, transfer
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.manifests import digest_tag
 from steersman_common.images.reference import Reference, parse
 from steersman_common.process.scratch import scratch_directory
 from steersman_storage.backup.contents import catalog
 from steersman_storage.backup.contents.catalog import Backup, Manifest, Omission
 from steersman_storage.backup.repository.restic import BackupError, Restic
-from steersman_storage.images import archives, transfer
-from steersman_storage.images.cluster_registry import ClusterRegistry
-from steersman_storage.images.room import ScratchRoom
+from steersman_storage.imageroom import ScratchRoom
 from steersman_storage.volumes.transfer import Progress
 
 FILE: Final = "images.tar"

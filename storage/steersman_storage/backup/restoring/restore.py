@@ -32,6 +32,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_common.backups import savedobjects as objects
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import or_none
@@ -76,7 +77,6 @@ from steersman_storage.backup.restoring.sources import (
 from steersman_storage.backup.restoring.writer import ObjectWriter, with_warnings
 from steersman_storage.backup.salvaging import salvagedclaims
 from steersman_storage.backup.salvaging.salvage import Loss
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes import datacheck, orphaned, replacement
 from steersman_storage.volumes.listing import visible_listing
 from steersman_storage.volumes.orphaned import VOLUMES, VolumeError

@@ -21,6 +21,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_storage.backup.contents import ancestry, catalog, images, layers
 from steersman_storage.backup.contents.catalog import Manifest, Omission
 from steersman_storage.backup.contents.holders import read_trash
@@ -30,7 +31,6 @@ from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.saving import clusterstate, finishing, incremental, monitoring
 from steersman_storage.backup.saving.hooks import BUDGET_S
 from steersman_storage.backup.saving.volumesaving import Mode, VolumeSaver
-from steersman_storage.images.cluster_registry import ClusterRegistry
 from steersman_storage.volumes.transfer import Progress
 
 

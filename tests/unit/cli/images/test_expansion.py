@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from steersman_common.clusterimages import archives
 from steersman_common.images import expansion
-from steersman_storage.images import archives
 
 
 def test_decompression_stops_at_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from steersman.errors import ApiError
-from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 
 
 @contextmanager

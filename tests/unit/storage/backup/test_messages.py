@@ -12,6 +12,7 @@ import pytest
 
 from steersman_cli import main
 from steersman_cli.commands.admin import backup, volume
+from steersman_common.clusterimages import transfer
 from steersman_common.images.reference import parse
 from steersman_common.volumes.listing import Listing
 from steersman_storage.backup.contents import catalog
@@ -20,7 +21,6 @@ from steersman_storage.backup.repository.restic import BackupError
 from steersman_storage.backup.restoring import restore
 from steersman_storage.backup.restoring.restore import Restorer
 from steersman_storage.backup.restoring.restoreplan import RestoreOptions
-from steersman_storage.images import transfer
 
 
 def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.images.manifests import Manifest
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import ignoring
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 
 def stored_manifests(registry: ClusterRegistry, name: Reference, target: str = "") -> list[Manifest]:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from steersman.config import ClusterConfig
-from steersman_storage.images.failover import other_servers
+from steersman_common.clusterimages.failover import other_servers
 
 
 @pytest.mark.parametrize(

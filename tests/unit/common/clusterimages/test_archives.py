@@ -7,9 +7,9 @@ import tarfile
 import pytest
 import zstandard
 
+from steersman_common.clusterimages.archives import ArchiveWriter, opened
 from steersman_common.images.reference import parse
 from steersman_lab import images
-from steersman_storage.images.archives import ArchiveWriter, opened
 
 LAYER = b"the files"
 CONFIG = b"{}"

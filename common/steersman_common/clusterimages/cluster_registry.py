@@ -25,13 +25,13 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman_common.cluster import versions
+from steersman_common.clusterimages import failover, retries
+from steersman_common.clusterimages.history import TagHistory
 from steersman_common.images import errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.network import ipfamilies
 from steersman_common.notfound import ignoring
 from steersman_common.transport import https
-from steersman_storage.images import failover, retries
-from steersman_storage.images.history import TagHistory
 
 MANIFESTS: Final = (*manifests.INDEX_TYPES, *manifests.IMAGE_TYPES)
 READ_TIMEOUT_S: Final = 60.0  # long, because a push waits until the members have copied the image

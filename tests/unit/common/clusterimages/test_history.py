@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from steersman.errors import ApiError
 from steersman_cli.commands.workloads import changed_tags
 from steersman_cli.images import reach
+from steersman_common.clusterimages.history import ReplacedImage, TagHistory
 from steersman_common.images.reference import parse
-from steersman_storage.images.history import ReplacedImage, TagHistory
 
 WEB = parse("web:v1")
 A, B, C = (f"sha256:{letter * 64}" for letter in "abc")

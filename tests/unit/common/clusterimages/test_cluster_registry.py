@@ -6,8 +6,8 @@ from unittest.mock import Mock
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
+from steersman_common.clusterimages import cluster_registry
 from steersman_common.images.reference import parse
-from steersman_storage.images import cluster_registry
 
 
 async def test_every_impersonated_group_is_sent(monkeypatch):

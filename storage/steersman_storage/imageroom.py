@@ -13,10 +13,10 @@ from typing import IO, Final
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.types import Node
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
 from steersman_common.process.scratch import scratch_directory
 from steersman_common.volumes.room import Floor, NoRoomError, floor_of
 from steersman_storage.floors import floor_of_local_agent
-from steersman_storage.images.cluster_registry import ClusterRegistry
 
 CHECK_S: Final = 0.05  # a fast disk takes about 100 MB in this time
 

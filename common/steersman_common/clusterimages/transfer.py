@@ -9,17 +9,17 @@ from dataclasses import replace
 from functools import partial
 from typing import IO, Any
 
-from steersman_common.images import errors, platforms
-from steersman_common.images import manifests as image_manifests
-from steersman_common.images.reference import Reference
-from steersman_storage.images import retries, stored
-from steersman_storage.images.archives import (
+from steersman_common.clusterimages import retries, stored
+from steersman_common.clusterimages.archives import (
     Archive,
     ArchiveError,
     ArchiveWriter,
     Image,
 )
-from steersman_storage.images.cluster_registry import ClusterRegistry
+from steersman_common.clusterimages.cluster_registry import ClusterRegistry
+from steersman_common.images import errors, platforms
+from steersman_common.images import manifests as image_manifests
+from steersman_common.images.reference import Reference
 
 Progress = Callable[[str], None]
 

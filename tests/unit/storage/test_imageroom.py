@@ -16,11 +16,11 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.images.dockerfile.files import Context
 from steersman_cli.images.ignore import Patterns
+from steersman_common.clusterimages import archives
 from steersman_common.nodes import conditionfields
 from steersman_common.volumes.room import DiskFloor, DiskFloors, NoRoomError, disk_id
 from steersman_storage import floors
-from steersman_storage.images import archives
-from steersman_storage.images.room import ScratchRoom
+from steersman_storage.imageroom import ScratchRoom
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="nodes run only on Linux")
 
