@@ -12,6 +12,9 @@ one is chosen.
 
 A failed request raises `ApiError`. A `timeout` is in seconds. Calls that wait or stream raise `TimeoutError`, and have no
 limit if `timeout` is None.
+
+Reads and idempotent writes are retried on other members for 30 seconds. `batch` and `delete` return the server's
+warnings in their results. The other calls log them.
 """
 
 from __future__ import annotations

@@ -28,6 +28,12 @@ apply`.
 
 Objects are plain dictionaries, and each function gets its own copy. A function may be called repeatedly, so it should
 depend only on its arguments. Only Python's standard library is available. Test policy files with `steersman.testing`.
+
+A policy runs in a sandbox. It cannot read other files than Python's modules, write files, open sockets, start threads
+or processes, or send signals. These operations raise `PermissionError`. It can see a file's existence, size and owner.
+
+The control hosts need seccomp and the library `libseccomp2`. Without them, new policies are refused, and existing ones
+fail. Without Landlock, which Linux has since 5.13, a policy can use only the modules that its `import` statements name.
 """
 
 from __future__ import annotations

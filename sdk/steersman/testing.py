@@ -117,6 +117,12 @@ def simulated_cluster(
 ) -> Iterator[SimulatedCluster]:
     """Start a simulated cluster with the namespaces, roles and classes of a new real cluster.
 
+    Pods become ready once their claims, ConfigMaps and Secrets exist, and never finish. There are no logs, exec,
+    metrics, webhooks, tokens or load balancer addresses. A controller cannot be restarted.
+
+    `settle` waits until nothing has changed for 330 simulated seconds. It raises a controller's error even if a retry
+    has succeeded. To test a failure, call it in `pytest.raises`, and then read the status.
+
     Args:
         nodes: The number of nodes, named node-1, node-2 and so on. Each has 4 cores and 8 GiB.
         policies: Files with Python policies to apply.

@@ -1,4 +1,8 @@
-"""Chooses the platforms that an image is built or pulled for: the stated ones, or else those of the cluster's nodes."""
+"""Chooses the platforms that an image is built or pulled for: the stated ones, or else those of the cluster's nodes.
+
+Each node runs the image for its own CPU. It starts an image that exists only for another CPU with the event
+`ImageWarning`, because it may have an emulator.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Helm inherits standard input and all other open files, so `-f -` and `-f <(command)` work. Credentials never appear on its
 command line unless the user typed them there.
+
+HELM_NAMESPACE and HELM_KUBE… apply with a warning, unless a flag overrides them. HELM_KUBETOKEN replaces a client
+certificate. HELM_KUBEINSECURE_SKIP_TLS_VERIFY is refused.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Finds the `helm` program, or downloads the Helm project's release.
 
 Helm 3 is never used: it lacks flags that `steer package` has, and does not use server-side apply.
+
+A download is verified with a built-in SHA-256, and stored in ~/.cache/steersman.
 """
 
 from __future__ import annotations

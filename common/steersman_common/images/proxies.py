@@ -2,6 +2,9 @@
 
 NO_PROXY lists hosts, domains (including their subdomains), addresses and CIDR ranges. All but ranges may have a port, and
 `*` matches everything. Loopback requests never use a proxy. See https://pkg.go.dev/golang.org/x/net/http/httpproxy.
+
+The variables can be in upper or lower case, and the proxy's URL can start with http:// or https://. Requests to the
+cluster's own registry use no proxy.
 """
 
 from __future__ import annotations

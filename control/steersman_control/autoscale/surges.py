@@ -6,6 +6,8 @@ the averages. All of this is in the leader's memory, and a new leader rebuilds i
 
 A surge is usage above the target, and above 1.5 times the pod's last average, for three seconds. A shorter burst counts
 only towards the average, as in Kubernetes. The policies of `spec.behavior` apply to surges too.
+
+A pod's first 15 seconds after it becomes ready do not count. A pod whose start-up takes longer needs a readiness probe.
 """
 
 from __future__ import annotations

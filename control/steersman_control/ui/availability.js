@@ -1,4 +1,6 @@
 // What the page says in place of data that it does not have: for a time outside the history, or without the member.
+//
+// If the cluster stops answering, the message replaces the data within about 20 seconds.
 
 import { html, useState } from './vendor/htm-preact.js'
 import { clockTime, fullTime } from './format.js'

@@ -1,5 +1,8 @@
 // The logs of one container, or of all pods of a workload merged by time, with search and download.
 // The pods are either those that exist, or the deleted ones whose logs the nodes keep.
+//
+// It starts with the last 1,000 lines of each container. A search loads up to 20,000 lines, and Download gets the whole
+// log.
 
 import { html, useEffect, useLayoutEffect, useRef, useState } from './vendor/htm-preact.js'
 import { findDeleted, keptLog } from './deletedpods.js'

@@ -1,5 +1,7 @@
 // Links to Grafana. Its address comes from the objects of `steer monitoring install` that the user may list, so a user
 // who is limited to a team's namespace gets none.
+//
+// With the annotation `steersman.io/grafana-url`, everyone who may list namespaces gets the links.
 
 import { html } from './vendor/htm-preact.js'
 import { Icon } from './icons.js'

@@ -1,4 +1,7 @@
 // What the user may do, as the member's authorizer decides it. See control/steersman_control/api/rest/uipermissions.py.
+//
+// A user who may not list the pods of all namespaces sees one namespace at a time. The members appear only for a user
+// who may run `steer cluster members`. Whoever may read an Ingress or a claim also sees its traffic or usage.
 
 import { about, call } from './api.js'
 import { place } from './route.js'

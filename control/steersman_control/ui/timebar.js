@@ -1,4 +1,8 @@
 // The time slider, which shows the cluster at an earlier time. Its background is a histogram of events.
+//
+// The past has its changes, its search, and the logs that nodes still keep. The lists of Compose releases, images,
+// users, backups and deleted volumes have no history. The CPU and memory in lists go back only to when the page was
+// opened.
 
 import { html, useEffect } from './vendor/htm-preact.js'
 import { events } from './cluster.js'

@@ -10,6 +10,17 @@ decides the backend's `Phase`. Two mechanisms hold requests:
   They last about as long as the limit. A route with its own retry settings makes only its own number of attempts.
 
 The gate is in the route's own filter chain, which runs after logins, allow lists and rate limits.
+
+Further rules:
+
+- A pod gets its stop signal a second after its deletion, so that no proxy still uses it.
+- Requests keep waiting while the agent restarts. A request whose client leaves is dropped.
+- A refused request gets 503 with `Retry-After`, or gRPC's `UNAVAILABLE`.
+- If connections to a ready pod begin to time out, as when the network between two nodes fails, a request can wait until
+  the route's idle timeout.
+- If traffic is split by weight, only the share of a backend without pods waits. A canary Ingress has the settings of
+  its main Ingress.
+- Requests do not wait for mirrors, `auth-url` servers or Services of type ExternalName.
 """
 
 from __future__ import annotations

@@ -9,6 +9,9 @@ endpoint's address in the SNI.
 
 A pod's connection to its own address uses no TLS. It never leaves the pod's namespace, so `mesh-in` could not terminate
 TLS.
+
+A pod's certificate lasts one day. A pod that keeps failing is ejected, at first for 30 seconds. At most half of a
+Service's pods are ejected.
 """
 
 from __future__ import annotations

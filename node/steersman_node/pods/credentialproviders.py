@@ -2,6 +2,9 @@
 
 The configuration and the protocol are Kubernetes' (kubelet.config.k8s.io and credentialprovider.kubelet.k8s.io), so the
 providers for ECR, ACR and GCR work as they are. One extension: the `matchImages` entry "**" matches every image.
+
+`tokenAttributes` is not supported. The username `<token>` marks an identity token. If a provider fails, the pull
+continues without it. The agent's `--image-credential-provider-bin-dir` names the directory of the programs.
 """
 
 from __future__ import annotations

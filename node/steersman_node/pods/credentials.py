@@ -3,6 +3,8 @@
 Both store credentials by scope, in one of Docker's two formats. A scope is a registry with an optional path prefix, and
 each part of its host may have wildcards (`*.azurecr.io`). All matching credentials are tried, the most specific first,
 as the kubelet does (k8s.io/kubernetes/pkg/credentialprovider).
+
+Credentials are sent only to the registry, its mirrors and their token services.
 """
 
 from __future__ import annotations

@@ -83,7 +83,12 @@ class Cluster(ClientBase):
         return token
 
     async def offers(self, scheduler: str, *, wait_s: int = 20) -> scheduling_pb2.OffersResponse:
-        """For a custom scheduler: wait for its pending pods, and return them with the nodes' free capacity."""
+        """For a custom scheduler: wait for its pending pods, and return them with the nodes' free capacity.
+
+        Each of the response's `pods` has the `pod`, the `nodes` that it fits on, and in `refused` the reasons against
+        the other nodes. Its `offers` are the nodes, with their `free` capacity and their labels. A scheduler must be
+        allowed to `list` pods and nodes, and to `create` `pods/binding`.
+        """
         request = scheduling_pb2.OffersRequest(scheduler_name=scheduler, wait_seconds=wait_s)
         return await self.transport.unary("Scheduling", "Offers", request, timeout=wait_s + DEFAULT_TIMEOUT_S)
 

@@ -71,7 +71,11 @@ class Cluster(Steering):
 
     @property
     def env(self) -> dict[str, str]:
-        """The environment for a subprocess, in which kubectl, Helm, Ansible, Terraform and others use this cluster."""
+        """The environment for a subprocess, in which kubectl, Helm, Ansible, Terraform and others use this cluster.
+
+        It overrides their variables, but not a cluster that is named in their files. In a CI pod, set
+        `automountServiceAccountToken: false`, because kopf and lightkube prefer that token.
+        """
         return environment(self.kubeconfig)
 
     @contextmanager

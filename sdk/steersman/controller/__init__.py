@@ -9,6 +9,14 @@
 To test a controller, pass it to `steersman.testing.simulated_cluster`.
 
 A controller caches every object of its kinds in the watched namespaces, and makes one request for each write.
+
+Several objects are reconciled at once, but never the same object twice. A function's own changes to the status do not
+call it again. A failed call is retried with a delay that grows to one minute. Meanwhile, a custom resource with a
+status has the error in its condition `NAME/Reconciled`.
+
+A standby replica takes over within 2 seconds of a shutdown, and about 15 seconds after a crash. A Lease cannot fence
+external systems: if a process is frozen during a call, that call can briefly continue after another replica has taken
+over.
 """
 
 from steersman.controller._context import Context

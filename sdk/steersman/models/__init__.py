@@ -2,6 +2,9 @@
 
 Each API group is a generated module, such as `steersman.models.apps_v1`, which is imported when one of its classes is
 first used. Where groups share a class name, this package exports the most commonly used class.
+
+Import another one from its group's module, as in `from steersman.models.events_v1 import Event`. Prefer models to the
+partial, immutable views of `steersman.types`, which the servers use.
 """
 
 from __future__ import annotations

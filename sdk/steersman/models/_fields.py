@@ -28,6 +28,10 @@ _parse_objects: Final = msgspec.json.Decoder(list[dict[str, msgspec.Raw]]).decod
 def field(*, default: Any = None, name: str = "", required: bool = False, column: str = "", **schema: Any) -> Any:
     """Declare a field of a model. It is optional unless `required` is set.
 
+    Its type can be `str`, `int`, `float`, `bool`, `bytes`, `datetime`, `int | str`, a `Literal`, an `Enum`, `Any` or a
+    model, or a `list` or `dict` of these. Times keep their microseconds, but most fields of built-in kinds store whole
+    seconds.
+
     Args:
         default: the value of the field while it is unset. Each object gets its own copy.
         name: the key in JSON, if it is not the attribute's name in camelCase.

@@ -22,6 +22,17 @@ class Model:
 
     An unset object, list or map reads as an empty value, which is written only after you change it. A model is false
     only if it stands for an unset field. `del` unsets a field, and `model["key"]` reaches any field by its JSON name.
+
+    While a field is unset, it reads as:
+
+    - `""` for a string or a quantity. `storage_class_name` reads as None, because `""` means no class.
+    - `0` or False for a number or a boolean that is required or in a status, and None for any other.
+    - None for a time, which is otherwise a `datetime` with a time zone.
+    - `b""` for base64 data, which is otherwise decoded.
+
+    A field that is a Python keyword ends with an underscore, as in `rule.from_`. To set an empty object, assign one. A
+    model does not validate its values. `copy` an object from a `Cache` before you change it, because other readers
+    share it.
     """
 
     __slots__ = ("__dict__", "_source")

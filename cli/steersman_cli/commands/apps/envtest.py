@@ -64,6 +64,9 @@ def envtest(session: Session, /, directory: Path | None) -> None:
     As with envtest, there are no controllers or nodes. Set STEERSMAN_ENVTEST_CONTROLLERS=true to get the
     controllers and a simulated node.
 
+    The controllers overwrite any status that a test writes to a Job or a Deployment. To set the variable for one test,
+    call `t.Setenv` before `Start`. KUBEBUILDER_ATTACH_CONTROL_PLANE_OUTPUT=true shows the server's log.
+
     \b
     Examples:
       # Pass the output to your shell's eval, then run `make test`

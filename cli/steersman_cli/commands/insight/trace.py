@@ -31,7 +31,7 @@ COLOURS: Final = {"schedule": "cyan", "setup": "blue", "pull": "magenta", "start
 def trace(session: Session, what: tuple[str, ...], output: str) -> int:
     """Show a timeline from a change until its containers were ready.
 
-    If OTEL_EXPORTER_OTLP_ENDPOINT is set, the trace is also exported there.
+    If OTEL_EXPORTER_OTLP_ENDPOINT is set, the trace is also exported there. That needs the extra `tracing`.
 
     \b
     Examples:

@@ -1,4 +1,8 @@
-"""Converts a service's `devices`."""
+"""Converts a service's `devices`.
+
+An entry is a device, a link to one, or a directory of devices, with Docker's target and permissions. A container does
+not start while its device is missing, and `up` fails with the device's path.
+"""
 
 from __future__ import annotations
 

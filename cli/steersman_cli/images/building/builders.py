@@ -1,4 +1,9 @@
-"""Gives a builder a Dockerfile that it can build, and checks the result."""
+"""Gives a builder a Dockerfile that it can build, and checks the result.
+
+With Docker, a cached build does not read an unchanged context again. Buildah and Podman copy the files of each `COPY`
+before they look into their cache, so a `.dockerignore` speeds them up. A Dockerfile in a remote context is not
+rewritten.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 The platforms of --platform are required. The nodes' platforms, and those in a Compose file, are only preferred: each is
 built if this machine can, and otherwise the user gets a warning with the reason. An emulator is used only for a stated
 platform. If no preferred platform is possible, the builder uses its own.
+
+In a Compose file, `platform` replaces the nodes' platforms, and `build.platforms` adds others. A Dockerfile needs no
+emulator if it cross-compiles for `$TARGETARCH`, in a stage that starts with `FROM --platform=$BUILDPLATFORM`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Reports a PythonPolicy's recent failure in its Working condition. The condition never changes what the policy does."""
+"""Reports a PythonPolicy's recent failure in its Working condition. The condition never changes what the policy does.
+
+It shows a failure for 20 minutes, or until the policy is changed.
+"""
 
 from __future__ import annotations
 

@@ -13,6 +13,9 @@ metric's selector, each preceded by a comma, so that they can follow other match
     external:                   # external.metrics.k8s.io
       - name: queue_messages
         query: sum by (queue) (queue_messages{namespace="$namespace"$labels})
+
+A rule takes precedence for its own metric, in all namespaces. Its query runs as it is written, so it must handle failed
+scrapes and recreated namespaces itself.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""A client for Prometheus' HTTP API. Its errors name the server without its credentials."""
+"""A client for Prometheus' HTTP API. Its errors name the server without its credentials.
+
+The URL may have a path and `USER:PASSWORD@`. A Service that is written as `NAME.NAMESPACE.svc` needs no change to its
+NetworkPolicy.
+"""
 
 from __future__ import annotations
 

@@ -10,4 +10,8 @@
     issuer      the leader's loop
 
 The Ingress controller passes the requests to the issuer, and adds the issuer's challenges to the proxies' routes.
+
+The proxies answer a challenge whatever the users' routes say. Adding a host replaces its Secret's certificate, and a
+renewal interrupts no connection. A Secret stays when its Ingress or Gateway is deleted. A user takes over a Secret by
+writing another certificate to it. A namespace gets no certificate for another namespace's host.
 """

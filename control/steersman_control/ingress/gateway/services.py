@@ -2,6 +2,9 @@
 
 Source: the Gateway API's GAMMA initiative (GEP-1294). A route in the Service's namespace applies to all clients. A consumer
 route, in another namespace, replaces those routes for the clients in its own namespace.
+
+Only HTTPRoutes and GRPCRoutes can be attached to a Service. A consumer route whose only parent is that Service needs no
+ReferenceGrant to use it as a backend.
 """
 
 from __future__ import annotations

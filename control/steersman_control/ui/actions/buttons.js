@@ -1,4 +1,7 @@
 // The actions that an object's page offers, with their parameters.
+//
+// A drain ignores DaemonSets, and gives up after two minutes. Its undo moves no pods back. A fix that recreated a pod
+// or a Job has no undo.
 
 import { html, useEffect } from '../vendor/htm-preact.js'
 import { get } from '../api.js'

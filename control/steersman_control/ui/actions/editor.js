@@ -1,4 +1,7 @@
 // An object's YAML, to read or edit, and the page that applies new YAML.
+//
+// An edit writes only the fields that the user changed. If someone else has changed one of them meanwhile, the dialog
+// asks whose version to use. A deleted object can be created again from the text.
 
 import { html, useRef, useState } from '../vendor/htm-preact.js'
 import { CopyButton, Note } from '../parts.js'

@@ -1,4 +1,7 @@
 // The actions on images, Helm releases, Compose projects, backups, deleted volumes and users.
+//
+// The dashboard has no Compose files, so it ignores `depends_on`, and does not run an exited service again.
+// Uninstalling a release keeps its history. Restoring a backup never overwrites existing data.
 
 import { html } from '../vendor/htm-preact.js'
 import { fullTime } from '../format.js'

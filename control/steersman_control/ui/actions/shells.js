@@ -1,4 +1,6 @@
 // Shells in containers, over the exec subresource's WebSocket. A shell keeps running while the user looks at other pages.
+//
+// A terminal skips output that comes faster than the browser can show it.
 
 import { get, socket } from '../api.js'
 import { apiPath } from '../discovery.js'

@@ -7,6 +7,8 @@ it was on the node before.
 
 Anyone can write a layer's digest into a manifest, so each blob and snapshot has a label with its owner (`Reuse`).
 Other nodes get an image only if they belong to its audience: they have the credentials that the registry accepted.
+
+With `imagePullPolicy: Never`, a pod that has no grant fails with `ErrImageNeverPull`.
 """
 
 from __future__ import annotations

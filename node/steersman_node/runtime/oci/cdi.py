@@ -3,6 +3,8 @@
 A device has a name such as `nvidia.com/gpu=0`. A JSON or YAML file in one of the spec directories says which device
 files, mounts, variables, hooks and groups it needs. containerd reads these files only in its CRI service, which the
 agent does not use. The files are read for every container that has CDI devices, because plug-ins rewrite them.
+
+The spec directories are /etc/cdi and /var/run/cdi. Definitions with `netDevices` or `intelRdt` are refused.
 """
 
 from __future__ import annotations

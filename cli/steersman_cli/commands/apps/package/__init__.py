@@ -21,6 +21,10 @@ def package() -> None:
     These commands run Helm 4 with steer's cluster and namespace. Helm is downloaded if it is missing. Its other commands,
     flags and plug-ins work too, such as `pull`, `search` and `registry login`.
 
+    Messages, tables and the keys of `-o json` are steer's own. With `-o yaml`, or a flag that `--help` does not list,
+    Helm prints its own output. `--dry-run` prints only the manifests, and defaults to `server`. `diff` is not the
+    helm-diff plug-in.
+
     \b
     Examples:
       steer package install hello ./chart --wait
