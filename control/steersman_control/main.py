@@ -382,7 +382,7 @@ def _only_if_given(context: click.Context, option: click.Parameter, value: int) 
     "--autoscaler-metrics",
     type=click.Path(path_type=Path),
     help="File with a Prometheus URL and queries that define custom and external metrics (see "
-    "docs/guides/autoscale.md).",
+    "docs/reference/autoscaling.md).",
 )
 @click.option(
     "--log-level",

@@ -1,4 +1,10 @@
-# A pod reads a password from Vault at /secrets/password. See docs/guides/external-secrets.md.
+# A pod reads a password from Vault at /secrets/password. See docs/guides/csi.md.
+#
+# The driver's chart needs `tokenRequests` to give the provider a token of the pod's service account,
+# `enableSecretRotation` to make the files follow the store, and `syncSecret.enabled` for copies in Secrets.
+# The agent asks the driver to refresh each volume once a minute. The driver asks the store if `rotationPollInterval`
+# has passed, which is 2 minutes by default. Variables and `subPath` mounts keep the old value until a restart.
+# A pod can use only the classes of its own namespace, and must mount the volume with `readOnly: true`.
 apiVersion: secrets-store.csi.x-k8s.io/v1
 kind: SecretProviderClass
 metadata:
@@ -10,7 +16,7 @@ spec:
     roleName: shop
     objects: |
       - {objectName: password, secretPath: secret/data/shop/database, secretKey: password}
-  secretObjects:                  # optional: a copy in the Secret "database"
+  secretObjects:                  # optional: a copy in the Secret "database", while a pod mounts the volume
   - secretName: database
     type: Opaque
     data: [{objectName: password, key: password}]

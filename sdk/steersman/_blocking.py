@@ -808,7 +808,12 @@ class BlockingCalls:
         )
 
     def offers(self, scheduler: str, *, wait_s: int = 20) -> scheduling_pb2.OffersResponse:
-        """For a custom scheduler: wait for its pending pods, and return them with the nodes' free capacity."""
+        """For a custom scheduler: wait for its pending pods, and return them with the nodes' free capacity.
+
+        Each of the response's `pods` has the `pod`, the `nodes` that it fits on, and in `refused` the reasons against
+        the other nodes. Its `offers` are the nodes, with their `free` capacity and their labels. A scheduler must be
+        allowed to `list` pods and nodes, and to `create` `pods/binding`.
+        """
         return self._thread.run(self._client.offers(scheduler, wait_s=wait_s))
 
     def bind(

@@ -3,7 +3,7 @@
 from tests.support.manual import BLOCK, ROOT, blocks
 
 _BLOCKS = [*blocks("docs/guides/python-sdk.md"), *blocks("sdk/README.md")]
-EXAMPLES = [block.text for block in _BLOCKS if block.language == "python"]
+EXAMPLES = [block.text for block in _BLOCKS if block.language == "python" and block.rule != "file"]
 MANIFEST = next(block.text for block in _BLOCKS if block.language == "yaml")
 
 

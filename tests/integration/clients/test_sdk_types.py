@@ -34,7 +34,7 @@ Pod(specs=None)  # type: ignore[call-arg]
 
 
 def test_the_examples_pass_and_mistakes_are_found(tmp_path):
-    models = [block.text for block in blocks("docs/guides/models.md") if block.rule == "file"]
+    models = [block.text for block in blocks("docs/guides/python-sdk.md") if block.rule == "file"]
     for number, program in enumerate(
         [*EXAMPLES, *models, example_under("controllers", "A first controller"), INFERENCE]
     ):

@@ -32,7 +32,7 @@ if [ ! -x {python} ] || [ ! -f {writer} ]; then
     exit 1
 fi
 case $1 in
--h | --help) echo "Steersman's stand-in for {name}. See docs/guides/envtest.md."; exit ;;
+-h | --help) echo "Steersman's stand-in for {name}. See docs/guides/testing.md."; exit ;;
 --version) echo {version}; exit ;;
 esac
 unset PYTHONDONTWRITEBYTECODE PYTHONASYNCIODEBUG PYTHONDEVMODE PYTHONTRACEMALLOC PYTHONWARNINGS

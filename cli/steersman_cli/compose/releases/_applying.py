@@ -7,6 +7,9 @@
 5. Delete the services and objects that the release lacks.
 
 So a command that fails or is killed before step 4 has taken nothing away from the release that ran.
+
+There are two exceptions to this order. A first release publishes each service as it starts. An orphan stops earlier if
+a new service writes to its volume, or if both use the host's network.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@
 | It succeeds | Only the new ones apply, unless the host also leads to a service that was not released. |
 | It fails, or is killed | They stay as they are. |
 | A rollback | They stay, and the earlier release's are added. So no removed password works again. |
+
+When a release starts, a new login replaces the old one. Of two allow lists, the addresses on both apply, or the new
+list if there are none.
 """
 
 from __future__ import annotations
