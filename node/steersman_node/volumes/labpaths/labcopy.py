@@ -4,6 +4,10 @@ A node of kind has an operating system, and what its user has prepared with `doc
 that root owns on the machine, so the node gets a copy of those. Other users' files are not part of a node. Neither are
 the contents of a large directory such as /var/lib, which would take minutes to copy. A single file is always copied,
 because an empty one would pass for it.
+
+A directory is large if those files exceed 32 MiB. `steer lab exec` runs on the machine's file system, so it can prepare
+a directory. After a pod has mounted the directory, `steer lab exec` finds the node's copy below
+/var/lib/steersman/hostpaths/root.
 """
 
 from __future__ import annotations
