@@ -93,11 +93,8 @@ COMMANDS = {
 # The headings of `steer --help`, after kubectl's. Plug-ins, such as `lab`, are listed only where installed.
 SECTIONS = {
     "Basic commands": ("create", "expose", "run", "set", "explain", "get", "edit", "delete"),
-    "Deploy commands": ("apply", "rollout", "scale", "autoscale", "image", "compose", "package"),
-    "Cluster management commands": (
-        "lab",
-        "test-cluster",
-        "envtest",
+    "Deploy commands": ("compose", "apply", "rollout", "scale", "autoscale", "image", "package"),
+    "Commands for servers": (
         "cluster",
         "cluster-info",
         "user",
@@ -113,8 +110,8 @@ SECTIONS = {
         "uncordon",
         "drain",
         "taint",
-        "drill",
     ),
+    "Commands for labs and tests": ("lab", "drill", "test-cluster", "envtest"),
     "Troubleshooting and debugging commands": (
         "doctor",
         "why",
@@ -233,14 +230,14 @@ def steer(
 
     \b
     Start a cluster:
-      steer lab up             # a lab on this machine, to learn and develop
-      steer cluster init       # or install a real cluster on this server
+      steer cluster init       # install a cluster on this server
+      steer lab up             # or start a lab on this machine, to learn and develop
 
     \b
     Run something:
+      steer compose up -d      # a Compose project
+      steer apply -f web.yaml  # a manifest, or a directory of them
       steer create deployment web --image nginx
-      steer apply -f web.yaml  # or from a manifest, or a directory of them
-      steer compose up -d      # or from a Compose file
       steer get pods
 
     \b

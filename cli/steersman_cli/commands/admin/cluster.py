@@ -27,7 +27,7 @@ from steersman_cli.machine.jointokens import JoinToken
 
 # The commands of the first and last sections come from the installer and the lab, and are listed only where those are installed.
 SECTIONS = {
-    "Installation commands": ("init", "join", "upgrade", "uninstall"),
+    "Commands that install servers": ("init", "join", "upgrade", "uninstall"),
     "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
     "Network commands": (
         "components",
@@ -87,6 +87,7 @@ def cluster() -> None:
     """Install a cluster on servers, and manage its members and snapshots.
 
     To install a server, run `steer cluster init`. To try Steersman on this machine, run `steer lab up`.
+    The commands in the last section manage only labs and Vagrant machines.
 
     \b
     Examples:

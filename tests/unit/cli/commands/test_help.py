@@ -94,11 +94,14 @@ def test_an_unknown_plug_in_is_listed_last_and_a_missing_one_is_left_out() -> No
 def test_help_starts_with_the_first_steps_and_ends_with_the_flags() -> None:
     output = CliRunner().invoke(steer, ["--help"]).output
     parts = [
-        "steer lab up",
         "steer cluster init",
+        "steer lab up",
+        "steer compose up",
         "steer apply",
         "steer why",
         "Basic commands:",
+        "Commands for servers:",
+        "Commands for labs and tests:",
         "api-versions",
         "--token",
     ]
