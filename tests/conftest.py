@@ -4,8 +4,8 @@ These settings differ from what users have, in all tests or in labs that many te
 states its flags.
 
 - `STEERSMAN_OFFLINE` is set, except in the test world, because no test may reach the internet.
-- `STEERSMAN_BUILDER` is buildah, because a Docker daemon is outside the test world. The suite `builders`
-  tests the others.
+- `STEERSMAN_BUILDER` is buildah, because a Docker daemon is outside the test world. Some tests have the
+  other builders as parameters.
 - `GOGC` and `OPENBLAS_NUM_THREADS` are set and inherited by labs, to save CPU time.
 - `--metrics-interval` and `--autoscaler-sync-period` are 1 or 2 seconds in the labs for metrics and kubectl. Otherwise
   each test would wait for several periods of 15 seconds.
@@ -18,17 +18,14 @@ states its flags.
 import gc
 import os
 import sys
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
 
 from tests import groups
-from tests.check import needs
-from tests.check.parts import ONE_LOOP, PARTS, ROOT, Part
-from tests.check.sampling import mark_unsampled
+from tests.check.machine import ROOT
 from tests.support.patience import TEST_S
 
 # Unit tests are not retried, so neither chance nor a busy machine may decide their result.
@@ -51,29 +48,6 @@ pytest.register_assert_rewrite(
 )
 
 
-def selected_parts(config: pytest.Config) -> list[Part]:
-    """Return the parts of ./check that the paths on the command line select tests from."""
-    paths = [(config.invocation_params.dir / argument.partition("::")[0]).resolve() for argument in config.args]
-    directories = {ROOT / part.directory: part for part in PARTS.values()}
-    return [
-        part
-        for directory, part in directories.items()
-        if any(path.is_relative_to(directory) or directory.is_relative_to(path) for path in paths)
-    ]
-
-
-@pytest.hookimpl(tryfirst=True)  # before pytest-asyncio reads its settings
-def pytest_configure(config: pytest.Config) -> None:
-    """Give plain `pytest PATH` the event loop that ./check gives those tests. pytest has no public way to change a setting."""
-    if any(part.options == ONE_LOOP for part in selected_parts(config)):
-        config._inicache.update(setting.split("=") for setting in ONE_LOOP[1::2])
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatus: int, config: pytest.Config) -> None:
-    if exitstatus and any(part.machine for part in selected_parts(config)) and os.getuid() != 0:
-        terminalreporter.write_line("Many of these tests need Linux, root, and the programs of `scripts/setup --dev`.")
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Iterator[None]:
     """Modules and tests live until the process ends. Each full round of the garbage collector over them takes a second."""
@@ -86,25 +60,9 @@ def pytest_collection() -> Iterator[None]:
         gc.enable()
 
 
-@pytest.hookimpl(wrapper=True, tryfirst=True)  # sees the cases after pytest-asyncio has replaced them
-def pytest_pycollect_makeitem() -> Generator[None, Any, Any]:
-    collected = yield
-    if isinstance(collected, list):  # the cases of one function
-        mark_unsampled(collected)
-    return collected
-
-
-@pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the groups
+@pytest.hookimpl(trylast=True)  # after -k and -m have chosen the tests
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     groups.arrange(items)
-
-
-def pytest_runtest_setup(item: pytest.Item) -> None:
-    """A test whose needs are missing never starts. If its file was asked for by name, that is an error."""
-    if missing := needs.missing(name for marker in item.iter_markers("needs") for name in marker.args):
-        if item.session.isinitpath(item.path):
-            pytest.fail(missing, pytrace=False)
-        pytest.skip(missing)
 
 
 @pytest.fixture(scope="session")
@@ -119,6 +77,6 @@ def shared():
 
 @pytest.fixture(scope="module", autouse=True)
 def no_idle_lab(request: pytest.FixtureRequest) -> None:
-    """An idle lab still uses CPU time, so the shared one is taken down before a module that starts its own."""
-    if groups.has_own_lab(request.path):
+    """An idle lab still uses CPU time, so the shared one is taken down before a module that does not use it."""
+    if not request.node.stash.get(groups.USES_SHARED_LAB, True):
         request.getfixturevalue("shared").take_down()

@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.check.parts import ROOT, source_files
+from tests.check.machine import ROOT, source_files
 
 SHEBANG = re.compile(rb"#!.*\b(ba|da)?sh\b")
 NOT_OURS = (

@@ -29,7 +29,7 @@ from typing import Any
 import coverage
 
 from steersman_lab.restrictions import BACKUP_DIRECTORY
-from tests.check.parts import ROOT, source_files
+from tests.check.machine import ROOT, source_files
 
 SIZE = 1 << 20  # bytes, one for each statement
 # The fallback is for sandboxes, and for bytecode that a killed measurement left behind.

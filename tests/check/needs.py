@@ -1,4 +1,4 @@
-"""What a suite or a test can need, beyond what `scripts/setup --dev` installs."""
+"""What the marker `needs` can name: everything that `scripts/setup --dev` does not install."""
 
 from __future__ import annotations
 
@@ -7,12 +7,18 @@ from collections.abc import Iterable
 from functools import cache
 from typing import NamedTuple
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 
 class Need(NamedTuple):
     probe: str  # a shell command that succeeds if the need is met
     remedy: str
+    packages: tuple[str, ...] = ()  # Debian's, which `./check release` installs
+
+
+def _packages(*names: str) -> Need:
+    probe = f"[ $(dpkg-query -Wf '${{db:Status-Status}}\\n' {' '.join(names)} | grep -cx installed) = {len(names)} ]"
+    return Need(probe, f"install Debian's {' '.join(names)}", names)
 
 
 def _at_least(version: str, command: str) -> str:
@@ -39,7 +45,12 @@ NEEDS = {
     "root": Need(
         '[ "$EUID" = 0 ] && . scripts/privileges.sh && root_is_privileged', "use sudo, and --privileged in a container"
     ),
-    "guest": Need("test -e /guest-tests", "these tests change the kernel, so run them with ./check kernel"),
+    "guest": Need("test -e /guest-tests", "these tests change the kernel, so a test in tests/vm runs them in a guest"),
+    "qemu": _packages(*GUEST_PACKAGES),
+    "qemu-arm64": _packages(*ARM64_PACKAGES),
+    "qemu-kernel": _packages("qemu-system-x86", "e2fsprogs", "ipvsadm", "kmod", "nbdkit", "xfsprogs"),
+    "mmdebstrap": _packages("mmdebstrap", "debian-archive-keyring"),
+    "wireguard": _packages("wireguard-go", "wireguard-tools"),
     "history": Need(
         "git rev-parse --is-shallow-repository | grep false", "get the releases with git fetch --unshallow"
     ),
@@ -59,7 +70,7 @@ NEEDS = {
     "podman": Need("type podman", "install Debian's podman"),
     "cel-cases": Need(
         'test -d "$STEERSMAN_CEL_CASES/cel-spec"',
-        "run ./check cel DIRECTORY or set STEERSMAN_CEL_CASES, as tests/integration/cel/test_published_cases.py describes",
+        "set STEERSMAN_CEL_CASES, as tests/integration/cel/test_published_cases.py describes",
     ),
     "prometheus3": Need(
         ".tools/prometheus/usr/bin/prometheus --version",
@@ -71,12 +82,11 @@ NEEDS = {
     ),
     "public-dashboards": Need(
         'test -d "$STEERSMAN_PUBLIC_DASHBOARDS"',
-        "run ./check public-dashboards DIRECTORY or set STEERSMAN_PUBLIC_DASHBOARDS, "
-        "as tests/e2e/monitoring/test_public_dashboards.py describes",
+        "set STEERSMAN_PUBLIC_DASHBOARDS, as tests/e2e/monitoring/test_public_dashboards.py describes",
     ),
     "kubernetes-tests": Need(
         'test -x "$STEERSMAN_KUBERNETES_PROGRAMS/e2e.test"',
-        "run ./check kubernetes DIRECTORY or set STEERSMAN_KUBERNETES_PROGRAMS, as tests/peers/upstream/README.md describes",
+        "set STEERSMAN_KUBERNETES_PROGRAMS, as tests/peers/upstream/README.md describes",
     ),
     "minio": Need("type minio", "put conda-forge's minio-server on the PATH"),
     "sshd": Need("type sshd", "put conda-forge's openssh on the PATH"),
@@ -124,9 +134,24 @@ def is_met(name: str) -> bool:
     return subprocess.run(["bash", "-c", NEEDS[name].probe], cwd=ROOT, capture_output=True, check=False).returncode == 0
 
 
-def missing(names: Iterable[str]) -> str:
-    """Return which of these needs the machine lacks and how to meet them, or "" if it lacks none."""
-    return "; ".join(f"needs {name} ({NEEDS[name].remedy})" for name in names if not is_met(name))
+def missing(names: Iterable[str]) -> str | None:
+    """Return which of these needs the machine lacks, and how to meet them."""
+    return "; ".join(f"needs {name} ({NEEDS[name].remedy})" for name in names if not is_met(name)) or None
+
+
+def unmet() -> dict[str, str]:
+    """Return the remedy for each need that the machine lacks."""
+    return {name: need.remedy for name, need in NEEDS.items() if not (name.startswith("guest") or is_met(name))}
+
+
+def missing_packages() -> list[str]:
+    lacking = [need for name, need in NEEDS.items() if need.packages and not is_met(name)]
+    return sorted({package for need in lacking for package in need.packages})
+
+
+def runs_in_guest(skip_reason: str) -> bool:
+    """Whether a test was skipped because it belongs in a guest, where another test runs it."""
+    return skip_reason.startswith("needs guest")
 
 
 def is_unmet_need(skip_reason: str) -> bool:

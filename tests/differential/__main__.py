@@ -25,7 +25,7 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.differential import recording, results, servers
 from tests.differential.areas import AREAS, choose_area
 from tests.differential.campaign import Campaign, in_parallel, prepare

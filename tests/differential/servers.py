@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from steersman.clock import SystemClock
 from steersman_control.ca import files
-from tests.check.runs import ENDS_WITH_PARENT
+from tests.check.machine import ENDS_WITH_PARENT
 from tests.differential.engine.client import Cluster
 from tests.integration.processes import MemberProcess
 from tests.integration.served import InProcessCluster, Rest

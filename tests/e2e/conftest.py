@@ -19,16 +19,12 @@ from steersman.clock import SystemEntropy
 from tests.e2e.installed import installed
 from tests.e2e.labs import STORE, Shared, assert_no_traceback, assert_nothing_left, raised
 from tests.e2e.raised import GUEST, Lab
-from tests.groups import THREE_MEMBERS
 
 EMBEDDED_ONLY = (  # about the members' own disks and logs
     "test_secrets_are_on_no_disk_and_their_key_can_be_changed",
     "test_a_member_without_disk_space_steps_down_says_so_and_comes_back",
 )
 EVERY_SECOND = ("--node-flag=--metrics-interval=1s", "--control-flag=--autoscaler-sync-period=1s")
-
-if os.geteuid() != 0:
-    collect_ignore_glob = ["test_*"]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -39,10 +35,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="module")
 def lab(request: pytest.FixtureRequest, shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
-    """Three nodes; one member, or three for the modules of `THREE_MEMBERS`."""
+    """Three nodes; one member, or three for a module with the marker `three_members`."""
     if GUEST in os.environ:
         return shared.lab("installed", lambda: installed(tmp_path_factory.mktemp("installed")))
-    kind, members = ("t", 3) if request.path.stem in THREE_MEMBERS else ("e", 1)
+    kind, members = ("t", 3) if request.node.get_closest_marker("three_members") else ("e", 1)
     # The labs of the fault tests cover three members whose sessions are with the leader.
     flags = ("--control-flag=--follower-sessions-from=0",) if members == 3 else ()
 
@@ -58,10 +54,7 @@ def lab(request: pytest.FixtureRequest, shared: Shared, tmp_path_factory: pytest
 
 @pytest.fixture(scope="module")
 def quick(shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
-    """A small one that looks every second at what is used, instead of every fifteen, with Prometheus.
-
-    Modules that need it are named in `groups.MONITORED`, so that only one process raises it.
-    """
+    """A small one that looks every second at what is used, instead of every fifteen, with Prometheus."""
     return shared.lab("q", lambda: raised("q", 1, 1, tmp_path_factory.mktemp("quick"), *EVERY_SECOND, monitored=True))
 
 

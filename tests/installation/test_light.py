@@ -9,12 +9,12 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.installation.trial import run
 from tests.support.envtest import ControlPlane, create
 from tests.support.patience import wait_until
 
-pytestmark = [pytest.mark.suite("install"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1200)]
 
 MAX_MB = 210
 UV = Path(sys.executable).with_name("uv")

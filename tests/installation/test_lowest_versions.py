@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.check.parts import ONE_LOOP, ROOT
+from tests.check.machine import ROOT
 from tests.installation.trial import copy_checkout, guestbook_page, run, uncompiled_modules
 
-pytestmark = [pytest.mark.suite("install"), pytest.mark.needs("python3.11"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("python3.11"), pytest.mark.timeout(1200)]
 
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-timeout", "pytest-xdist")
 # pytest's arguments for the unit tests that depend most on a library's behaviour.
@@ -76,7 +76,7 @@ def test_the_unit_tests_of_libraries_pass(environment: Path, checkout: Path) -> 
 
 
 def test_the_fixtures_tests_pass(environment: Path, checkout: Path) -> None:
-    options = ("-q", "-W", "default", *ONE_LOOP)
+    options = ("-q", "-W", "default")
 
     assert " passed" in run(environment / "bin/python", "-m", "pytest", *options, *FIXTURE_TESTS, cwd=checkout)
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.installation.trial import copy_checkout, guestbook_page, run, uncompiled_modules
 
-pytestmark = [pytest.mark.suite("pythons"), pytest.mark.needs("python3.12", "python3.15"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("python3.12", "python3.15"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture(scope="module", params=["python3.12", "python3.15"])

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.check.parts import ROOT, source_files
+from tests.check.machine import ROOT, source_files
 from tests.support.claims import Claim, own_name
 from tests.support.ports import free_ports
 

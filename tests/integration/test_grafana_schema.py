@@ -6,9 +6,9 @@ import subprocess
 import pytest
 
 from steersman_monitoring.images import GRAFANA_IMAGE, tag
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
-pytestmark = pytest.mark.suite("grafana")
+pytestmark = pytest.mark.release
 
 TYPES = """
 import type { Dashboard } from '@grafana/schema';

@@ -28,9 +28,7 @@ from typing import Final
 import msgspec
 
 from tests.check.linecoverage import Recorder
-from tests.check.parts import NEEDS_PRIVILEGES, RESUME, ROOT, is_privileged
-from tests.check.results import Content
-from tests.check.steps import Step
+from tests.check.machine import NEEDS_PRIVILEGES, ROOT, is_privileged
 from tests.mutation import areas, reach, sandbox, trials
 from tests.mutation.mutants import Mutant, sample
 from tests.mutation.reach import Lines, Reach
@@ -141,11 +139,9 @@ def main() -> None:
     os.environ["HYPOTHESIS_STORAGE_DIRECTORY"] = "/run/hypothesis"  # the clone is read-only in the sandbox
     if not (mutants := sample(files, options.seed, options.size)):
         parser.error("nothing to mutate: tests/mutation/areas.py lists the source files")
-    key = Content().key(Step("mutants", tuple(sys.argv[1:]), targets=tuple(areas.modules_with_tests())))
-    path = reach.DIRECTORY / f"seed-{options.seed}-{key[:8]}.jsonl"
+    path = reach.DIRECTORY / f"seed-{options.seed}.jsonl"
     path.parent.mkdir(parents=True, exist_ok=True)
-    if not (RESUME in os.environ and path.exists()):
-        path.write_text("")
+    path.write_text("")
     run = Run(mutants, options.budget, path)
     run.finish()
     score = report(run.outcomes())

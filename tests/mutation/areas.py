@@ -6,8 +6,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from tests.check.markers import on_demand
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +104,7 @@ def modules_with_tests() -> list[str]:
     """Return the test modules of all areas that belong to no suite."""
     paths = [*(path for area in AREAS for path in area.unit_tests), *OTHER_TESTS]
     modules = _matching(tuple(path if path.endswith(".py") else f"{path}/**/test_*.py" for path in paths))
-    return [module for module in modules if module not in on_demand()]
+    return [module for module in modules if "pytest.mark.needs" not in (ROOT / module).read_text()]
 
 
 @cache

@@ -17,7 +17,7 @@ from functools import cache, cached_property
 from types import CodeType, ModuleType
 from typing import Any
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 Definition = ast.FunctionDef | ast.AsyncFunctionDef
 

@@ -18,7 +18,7 @@ from typing import Final
 import msgspec
 
 from tests.check.linecoverage import Recorder
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.mutation import sandbox
 from tests.mutation.areas import area_of
 from tests.mutation.mutants import Mutant

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from tests.check.parts import ONE_LOOP, ROOT
+from tests.check.machine import ROOT
 
-OPTIONS = ("--capture=no", "--tb=line", "--timeout=0", "-p", "no:cacheprovider", *ONE_LOOP)
+OPTIONS = ("--capture=no", "--tb=line", "--timeout=0", "-p", "no:cacheprovider")
 
 
 class CollectionError(Exception):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 
 import pytest
@@ -12,9 +11,6 @@ from tests.provisioning.administrator import Administrator
 from tests.provisioning.plays import Site, build_release
 from tests.provisioning.shop import Shop
 from tests.support.claims import Claim, clear_abandoned
-
-if os.geteuid() != 0:
-    collect_ignore_glob = ["test_*"]
 
 
 @pytest.fixture(scope="session")

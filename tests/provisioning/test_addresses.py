@@ -14,7 +14,7 @@ from tests.peers.kubectl.versions import UNPACKED
 from tests.provisioning.commands import STEER, everywhere, fails, give, join
 from tests.provisioning.plays import Site
 
-pytestmark = [pytest.mark.suite("host-networks"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 HOSTS = (1, 1)
 KUBECTL = "/opt/kubectl --request-timeout 5s"
 

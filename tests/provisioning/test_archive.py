@@ -29,7 +29,7 @@ from tests.support.reader import Reader
 from tests.world import NGINX_PAGE, names
 
 pytestmark = [
-    pytest.mark.suite("archive"),
+    pytest.mark.release,
     pytest.mark.needs("python3.12", "python3.15", "prometheus3"),
     pytest.mark.timeout(3 * PLAY_S),
 ]

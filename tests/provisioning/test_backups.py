@@ -19,7 +19,7 @@ from tests.support.manual import runbook
 from tests.support.restic import make_cheap
 
 pytestmark = [
-    pytest.mark.suite("backup"),
+    pytest.mark.release,
     pytest.mark.needs("minio"),
     pytest.mark.timeout(3600),
     pytest.mark.usefixtures("cluster"),

@@ -15,7 +15,7 @@ from tests.provisioning.commands import STEER, fails, give
 from tests.provisioning.dockerhosts import ELSEWHERE, SLEEP, UP
 from tests.provisioning.plays import Site
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 HOSTS = (1, 0)
 SOCKET = "/var/run/docker.sock:/var/run/docker.sock"
 

@@ -17,7 +17,7 @@ from tests.provisioning.dockerhosts import ELSEWHERE, SLEEP, UP, install_docker
 from tests.provisioning.movedproject import LIST_FILES, WRITE_FILES
 from tests.provisioning.plays import Site
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("postgresql"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("postgresql"), pytest.mark.timeout(1200)]
 HOSTS = (1, 1)
 IMAGE, OTHER_IMAGE = "nginx:1.28-alpine", "sleeper:1"
 

@@ -23,7 +23,7 @@ from tests.provisioning.movedproject import (
 from tests.provisioning.plays import Site
 from tests.support.manual import runbook
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("postgresql"), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("postgresql"), pytest.mark.timeout(2400)]
 HOSTS = (1, 1)  # the second host is a spare
 RESTORE = "steer cluster restore --repo /mnt/backups --password-file /mnt/password --delete-missing-nodes --yes"
 

@@ -14,7 +14,7 @@ from tests.provisioning.plays import Site
 from tests.support.manual import runbook
 from tests.support.restic import create_repository
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("postgresql"), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("postgresql"), pytest.mark.timeout(2400)]
 HOSTS = (1, 1)
 SCHEDULE = """
 chown -R steersman: /mnt/backups

@@ -18,7 +18,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, give, join, steer
 from tests.provisioning.plays import ROOT, Site
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 HOSTS = (1, 1)
 NGINX = ROOT / ".tools/nginx/usr/sbin/nginx"
 VISITOR = "192.0.2.7"

@@ -18,7 +18,7 @@ from tests.provisioning.movedproject import LIST_FILES, WRITE_FILES
 from tests.provisioning.plays import Site
 from tests.support.manual import Block, runbook
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 HOSTS = (1, 0)
 SERVICE = {"image": "sleeper", "entrypoint": ["sh", "-c", SLEEP], "volumes": ["./data:/data"]}
 FILE = {"services": {"db": SERVICE | {"user": "70"}, "web": SERVICE}}

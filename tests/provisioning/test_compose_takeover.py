@@ -17,7 +17,7 @@ from tests.provisioning.commands import STEER, await_output, give
 from tests.provisioning.plays import Site
 from tests.provisioning.upgrades import ARCHIVE, released
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("history", "postgresql"), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("history", "postgresql"), pytest.mark.timeout(2400)]
 HOSTS = (1, 0)
 # Serves 0.9.0: later releases have stable addresses and records of their own.
 OLD = "0.9.0"

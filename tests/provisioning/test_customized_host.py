@@ -10,7 +10,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, steer
 from tests.provisioning.plays import PLAY_S, ROOT, Site, another_release
 
-pytestmark = [pytest.mark.suite("installations"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 HOSTS = (1, 0)
 CUSTOMIZE = """
 set -e

@@ -17,7 +17,7 @@ from tests.support.manual import DEPLOY_GUIDE, Block, blocks
 from tests.support.reader import BLOCK_SCRIPT
 from tests.world.pebble import pebble, write_server_files
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("postgresql"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("postgresql"), pytest.mark.timeout(1200)]
 HOSTS = (1, 0)
 # The server has no internet. This `steer` gives a new cluster the test's CA, and the images that Docker Hub would have.
 STEER_SCRIPT = """\

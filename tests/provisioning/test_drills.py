@@ -12,7 +12,7 @@ from steersman_lab.commands.drill import FAULTS
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import ROOT, Site, variants
 
-pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (3, 2)
 DATA = "/var/lib/steersman/control"
 SAMPLE = ("kill-node", "slow-disk")  # one cuts a host off and kills a server, and one restarts a member with settings

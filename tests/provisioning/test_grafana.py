@@ -11,7 +11,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.grafana_package import repository
 from tests.provisioning.plays import PLAY_S, Site
 
-pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3 * PLAY_S)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3 * PLAY_S)]
 HOSTS = (1, 1)
 REPOSITORY = "http://127.0.0.1:8099"
 KEY = "/etc/apt/keyrings/steersman-grafana.asc"

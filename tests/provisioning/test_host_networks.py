@@ -23,7 +23,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.commands import AWAIT_NETWORKD, STEER, WITHOUT_UDEV, everywhere, give, join, steer
 from tests.provisioning.plays import RELEASE, ROOT, Site, variants
 
-pytestmark = [pytest.mark.suite("host-networks"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 both_families = pytest.mark.parametrize("site", ["ipv4", "ipv6"], indirect=True)
 ipv6_in_soak = pytest.mark.parametrize("site", variants("ipv4", in_soak=["ipv6"]), indirect=True)
 HOSTS = (1, 1)  # both become control hosts

@@ -27,7 +27,7 @@ from tests.provisioning.commands import STEER, TRACES, everywhere, fails, give, 
 from tests.provisioning.plays import COMMAND_S, PLAY_S, ROOT, WEBSITE, Site, another_release
 from tests.world.pebble import Pebble, pebble
 
-pytestmark = [pytest.mark.suite("cluster"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (3, 1)
 API_ADDRESS = str(SEGMENT[99])
 CONTAINERD_CONFIG = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n'  # as Docker's package has it

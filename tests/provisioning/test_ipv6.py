@@ -18,7 +18,7 @@ from tests.provisioning.commands import AWAIT_NETWORKD, WITHOUT_UDEV, everywhere
 from tests.provisioning.plays import ROOT, Site
 
 pytestmark = [
-    pytest.mark.suite("installations"),
+    pytest.mark.release,
     pytest.mark.timeout(3600),
     pytest.mark.parametrize("site", ["ipv6", "dual", pytest.param("ipv4", id="vagrant")], indirect=True),
     pytest.mark.usefixtures("cluster"),

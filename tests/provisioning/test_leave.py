@@ -9,7 +9,7 @@ import pytest
 from steersman_installer.host import FILES
 from tests.provisioning.plays import Site
 
-pytestmark = [pytest.mark.suite("installations"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (1, 0)
 PROGRAMS = "systemctl findmnt readlink umount ip nft find rm"
 # Stands in for each of the programs, and logs its calls as "NAME NUMBER".

@@ -18,7 +18,7 @@ from tests.provisioning.commands import NODE_PORT, serve_guestbook
 from tests.provisioning.plays import Site, another_release
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (3, 2)
 
 

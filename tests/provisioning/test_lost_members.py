@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import Site
 
-pytestmark = [pytest.mark.suite("installations"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (3, 1)
 LOG = "ls /var/lib/steersman/control/raft 2>/dev/null || true"
 

@@ -19,7 +19,7 @@ from tests.provisioning.shop import Shop
 from tests.support.manual import runbook
 from tests.support.restic import make_cheap
 
-pytestmark = [pytest.mark.suite("recovery"), pytest.mark.timeout(3600), pytest.mark.usefixtures("cluster")]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600), pytest.mark.usefixtures("cluster")]
 HOSTS = (1, 1)
 BACKUP = "RESTIC_PASSWORD=test RESTIC_REPOSITORY=/mnt/backups steer backup"
 SET = f"{BACKUP} schedule set @daily --keep 1"

@@ -11,7 +11,7 @@ from steersman_common.volumes.local import DEFAULT_PARENT
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, Site
 
-pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (1, 1)
 PLAYBOOK = "drain-and-remove-node.yml"
 READ = f"cat {DEFAULT_PARENT}/pvc-*/rows"

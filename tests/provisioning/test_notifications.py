@@ -22,7 +22,7 @@ from tests.e2e.monitored.receiver import CREDENTIAL, Receiver, receiving
 from tests.e2e.raised import BUSYBOX, eventually
 from tests.provisioning.plays import COMMAND_S, PLAY_S, ROOT, Played, Site
 
-pytestmark = [pytest.mark.suite("monitoring-path"), pytest.mark.needs("prometheus3"), pytest.mark.timeout(3 * PLAY_S)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("prometheus3"), pytest.mark.timeout(3 * PLAY_S)]
 HOSTS = (1, 2)
 OWN_ALERTING = 'alerting:\n  alertmanagers:\n  - static_configs: [{targets: ["localhost:9093"]}]\n'
 RELEASED_RULES = """\

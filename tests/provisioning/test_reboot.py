@@ -24,7 +24,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, PLAY_S, Site
 from tests.support.manual import runbook
 
-pytestmark = [pytest.mark.suite("installations"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (3, 0)
 PLAYBOOK = "reboot.yml"
 BALANCER = Host("balancer", "node", str(SEGMENT[240]))

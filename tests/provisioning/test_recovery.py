@@ -26,7 +26,7 @@ from tests.support.manual import runbook
 from tests.support.restic import create_repository
 
 pytestmark = [
-    pytest.mark.suite("recovery"),
+    pytest.mark.release,
     pytest.mark.timeout(3600),
     pytest.mark.parametrize("site", variants("ipv4", in_soak=["ipv6"]), indirect=True),
     pytest.mark.usefixtures("cluster"),

@@ -9,7 +9,7 @@ import pytest
 from tests.provisioning.commands import NODE_PORT, serve_guestbook
 from tests.provisioning.plays import ROOT, Site
 
-pytestmark = [pytest.mark.suite("installations"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (3, 2)
 
 

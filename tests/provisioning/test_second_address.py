@@ -16,7 +16,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, WITHOUT_UDEV, everywhere, fails, give, steer
 from tests.provisioning.plays import Site
 
-pytestmark = [pytest.mark.suite("host-networks"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 HOSTS = (3, 1)
 PACKAGES = ("firewalld", "ufw")
 PUBLIC, PRIVATE, VPN, LAN = "203.0.113", "10.0.0", "100.64.0", "10.244.0"

@@ -12,7 +12,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.plays import Site
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (1, 1)
 LOG = "/var/lib/steersman/stops/log"
 HARMLESS_POWER_OFF = f"""

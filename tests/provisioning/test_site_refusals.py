@@ -13,7 +13,7 @@ HOSTS = (1, 1)
 TAKEN = "172.29.0.50"  # an address that two hosts have
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: Site) -> None:
     control, node = (*site.topology.controls, *site.topology.workers)
     site.on(control, "mkdir /etc/other && echo 'other 0123456789ab' >/etc/other/cluster")
@@ -43,7 +43,7 @@ def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: 
     assert site.on(node, "ls -d /opt/other /etc/other 2>/dev/null || true") == ""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_wrong_inventory_and_an_unreachable_host_are_named(site: Site) -> None:
     right = site.inventory
     try:

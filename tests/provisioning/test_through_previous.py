@@ -18,7 +18,12 @@ from tests.provisioning.upgrades import ARCHIVE, released
 from tests.support.releases import RELEASES
 
 HOSTS = (1, 1)
-pytestmark = [pytest.mark.suite("releases"), pytest.mark.needs("history"), pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.xdist_group("releases"),
+    pytest.mark.release,
+    pytest.mark.needs("history"),
+    pytest.mark.timeout(1800),
+]
 TOO_OLD = next(version for version in RELEASES if versions.is_too_old(versions.Build.parse(version)))
 THROUGH = f"First upgrade to {PREVIOUS_RELEASE}"
 

@@ -14,17 +14,14 @@ from typing import Any, Final
 from steersman_lab.patience import noise_gauge
 
 GAUGE = "STEERSMAN_TEST_GAUGE"  # measured once: processes that these tests start get it from their environment
-RETRY = "STEERSMAN_TEST_RETRY"  # set by ./check when it runs a failed test again
 
 os.environ.setdefault(GAUGE, f"{noise_gauge():.2f}")
 
 # What has not come by then never will: seconds are usual, and many times as many on a slow machine, beside seven other tests.
-BUSY_PATIENCE_S: Final = 120.0 + 120.0 * min(float(os.environ[GAUGE]), 5.0)
-# A retry has the machine to itself, so a real failure need not cost the whole timeout a second time.
-PATIENCE_S: Final = BUSY_PATIENCE_S / 3 if RETRY in os.environ else BUSY_PATIENCE_S
+PATIENCE_S: Final = 120.0 + 120.0 * min(float(os.environ[GAUGE]), 5.0)
 
 # One test may have several such waits one after the other. What takes longer hangs, and is ended.
-TEST_S: Final = 6 * BUSY_PATIENCE_S
+TEST_S: Final = 6 * PATIENCE_S
 
 POLL_S: Final = 0.02
 LONGEST_PAUSE_S: Final = 0.5

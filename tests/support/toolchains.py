@@ -11,7 +11,7 @@ import hashlib
 import subprocess
 from pathlib import Path
 
-from tests.check.parts import ROOT, source_files
+from tests.check.machine import ROOT, source_files
 
 OUTPUT = ROOT / "build/programs"
 CARGO_OPTIONS = ("--quiet", "--locked", f"--target-dir={OUTPUT}/cargo")

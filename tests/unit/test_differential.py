@@ -6,7 +6,7 @@ import base64
 
 import pytest
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.differential.engine import accepted
 from tests.differential.engine.client import Response
 from tests.differential.engine.differences import compare, unlisted

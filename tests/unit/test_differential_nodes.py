@@ -12,7 +12,7 @@ import pytest
 
 from steersman_common.pods.podfeatures import FEATURES
 from steersman_control.registry.schemas import Schema, published
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.differential.engine.documents import ABSENT, walk
 from tests.differential.nodes import accepted, specs
 from tests.differential.nodes.cases import generate

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.differential.scheduling import accepted
 from tests.differential.scheduling.differences import Difference, Outcome
 from tests.differential.scheduling.game import Placement, State

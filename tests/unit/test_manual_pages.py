@@ -7,7 +7,7 @@ import ast
 import pytest
 
 from steersman_lab.topology import LAB_REGISTRY
-from tests.check.parts import source_files
+from tests.check.machine import source_files
 from tests.support.manual import PAGES, ROOT, RULES, RUNBOOKS, Block, blocks, runbook
 
 

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.check.parts import source_files
+from tests.check.machine import source_files
 from tests.support.releases import RELEASES, ROOT
 
 PAGES = sorted(source_files("README.md", "SECURITY.md", "CONTRIBUTING.md", "ansible/*.md", "docs/*.md", "sdk/*.md"))

@@ -12,6 +12,8 @@ import pytest
 from tests.vm.cache import ROOT
 from tests.vm.ruby import ruby
 
+pytestmark = pytest.mark.unbounded
+
 KVM_AT_LOAD = "sys/module/kvm/parameters/enable_virt_at_load"
 NETWORK_CONF = "etc/libvirt/network.conf"
 DOCKER = {"sys/class/net/docker0": ""}

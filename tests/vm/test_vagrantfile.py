@@ -15,10 +15,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from steersman_installer.packing import SERVER_PACKAGES
+from steersman_installer.packing import PACKAGES
 from tests.vm import workstation
 from tests.vm.cache import ROOT
 from tests.vm.ruby import ruby
+
+pytestmark = pytest.mark.unbounded
 
 IMAGE = "debian-13-generic-amd64.tar.xz"
 BUILD_BOX = """
@@ -144,7 +146,7 @@ def test_a_windows_checkout_is_packed_like_any_other(tmp_path: Path) -> None:
     archive = tmp_path / "sources.tar.gz"
     subprocess.run(["ruby", checkout / "scripts/vagrant/sources.rb", archive], check=True)
     with tarfile.open(archive) as tar:
-        assert {name.split("/")[0] for name in tar.getnames()} >= set(SERVER_PACKAGES)
+        assert {Path(name).parent.name for name in tar.getnames()} >= set(PACKAGES)
         assert tar.getmember("scripts/build-release").mode == 0o755
         for entry in tar:
             file = tar.extractfile(entry)

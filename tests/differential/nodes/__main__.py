@@ -28,7 +28,7 @@ from bench.peers.host import BenchError, run
 from bench.peers.main import prepare_environment
 from bench.peers.systems.kubernetes_api import KubernetesApi
 from bench.peers.systems.ours import Steersman
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.differential.nodes import clusters
 from tests.differential.nodes.answers import Answers
 from tests.differential.nodes.cases import Case, generate

@@ -14,6 +14,8 @@ from tests.e2e.advice import follow
 from tests.e2e.raised import Lab
 from tests.e2e.sampledata import HOOK, database, repository_flags, scale, start_database
 
+pytestmark = pytest.mark.three_members
+
 
 def test_a_backup_restores_a_claim_and_a_namespace_and_a_volume_moves(lab: Lab, namespace: str, tmp_path: Path) -> None:
     flags = repository_flags(tmp_path)
@@ -64,7 +66,7 @@ def test_a_backup_restores_a_claim_and_a_namespace_and_a_volume_moves(lab: Lab, 
         lab.run("delete", "namespace", copy, "--wait=false")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_reinstalled_application_gets_all_its_data_or_none(lab: Lab, namespace: str, tmp_path: Path) -> None:
     flags = repository_flags(tmp_path)
     restore = ("backup", "restore", "-n", namespace, *flags)
@@ -130,7 +132,7 @@ def test_permission_to_read_everything_includes_neither_keys_nor_volume_data(
         lab.client.delete("clusterroles", namespace)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_drill_restores_its_rows(lab: Lab) -> None:
     done = lab.run("drill", "restore-backup", "--name", lab.topology.name, "-o", "json")
     assert done.returncode == 0, done.stdout + done.stderr

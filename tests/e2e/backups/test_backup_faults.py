@@ -20,7 +20,7 @@ from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import database, repository_flags, scale, start_database
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
 
-pytestmark = pytest.mark.suite("interruptions")
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(scope="module")

@@ -10,7 +10,7 @@ from tests.e2e.backups import backupcases
 from tests.e2e.backups.backup import NAMESPACE, backup, check_rows, fill_and_back_up, s3, say, sftp
 from tests.e2e.raised import Lab, own_topology
 
-pytestmark = [pytest.mark.suite("backup"), pytest.mark.needs("minio", "sshd", "postgresql"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("minio", "sshd", "postgresql"), pytest.mark.timeout(3600)]
 
 
 def test_every_row_is_restored_from_s3_and_sftp(monkeypatch: pytest.MonkeyPatch) -> None:

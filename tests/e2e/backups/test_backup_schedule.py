@@ -22,7 +22,7 @@ from tests.e2e.backups.backup import s3, sftp
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import HOOK, database
 
-pytestmark = [pytest.mark.suite("backup"), pytest.mark.needs("minio", "sshd"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("minio", "sshd"), pytest.mark.timeout(1800)]
 SET = ("backup", "schedule", "set", "@yearly", "--keep", "1")
 
 

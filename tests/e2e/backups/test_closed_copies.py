@@ -14,7 +14,7 @@ from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 PORT = 18148
 ALLOW_ALL = {

@@ -15,7 +15,7 @@ from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags, scale, start_database
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 CLAIM = "data-db-0"
 HOOK = "pre.hook.backup.velero.io"

@@ -37,7 +37,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.interruptions import Fault, Point, Result, Scenario, interrupt_each_step, run
 
-pytestmark = [pytest.mark.suite("migration"), pytest.mark.needs("kubernetes", "helm4", "postgresql", "getfattr")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("kubernetes", "helm4", "postgresql", "getfattr")]
 
 DIRECTORY = "/var/lib/steersman-migration"  # the tests' own Kubernetes has a private /var/lib
 SAMPLES = Path(__file__).with_name("migrationsamples")

@@ -16,7 +16,7 @@ from steersman_lab.drill.applications import BUSYBOX
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 NODE = "node-1"
 PAUSE_S = 5  # several periods and timeouts of every probe

@@ -12,7 +12,7 @@ from tests.compatibility.released_data import Contents
 from tests.e2e.raised import Lab, own_topology
 from tests.support.releases import releases_since
 
-pytestmark = pytest.mark.suite("backup")
+pytestmark = pytest.mark.release
 
 
 def seen_by_pod(lab: Lab, namespace: str, claims: Contents) -> Contents:

@@ -17,7 +17,7 @@ from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags, scale, start_database
 from tests.support.resticdamage import Repository, damage
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 FILL = "for i in $(seq 10 49); do head -c 250000 /dev/urandom >/data/photo$i; done"
 SUMS = "cd /data; md5sum photo*"

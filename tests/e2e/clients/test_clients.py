@@ -36,7 +36,8 @@ COLLECTIONS = TOOLS / "ansible" / "usr" / "lib" / "python3" / "dist-packages"
 HERE = Path(__file__).parent
 PORT = 9090
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.three_members,
+    pytest.mark.release,
     # The Python client leaves its streams' sockets to the garbage collector.
     pytest.mark.filterwarnings("ignore::ResourceWarning"),
     pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning"),

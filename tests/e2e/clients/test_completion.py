@@ -10,7 +10,7 @@ import pytest
 
 from tests.e2e.raised import Lab, eventually, pod
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 BASH = """
 source <(steer completion bash)

@@ -90,7 +90,9 @@ class Shell:
         return shown.decode().replace("\r", ""), process.wait()
 
 
-@pytest.fixture(params=[*(pytest.param(old, marks=pytest.mark.slow) for old in KUBECTLS[:-1]), *KUBECTLS[-1:]], ids=str)
+@pytest.fixture(
+    params=[*(pytest.param(old, marks=pytest.mark.release) for old in KUBECTLS[:-1]), *KUBECTLS[-1:]], ids=str
+)
 def shell(request: pytest.FixtureRequest, lab: Lab, namespace: str) -> Shell:
     """A pod `web` that serves, writes and has a second container, and a pod `tty` with a terminal."""
     script = (
@@ -145,7 +147,7 @@ def test_commands_run_with_their_streams_exit_codes_and_terminals(shell: Shell) 
     assert code == 4
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_command_outlives_a_killed_kubectl(shell: Shell) -> None:
     script = "echo begun; cat; touch /input-ended"
     command = [*shell.argv, "exec", "-i", "web", "-c", "main", "--", "sh", "-c", script]
@@ -155,7 +157,7 @@ def test_a_command_outlives_a_killed_kubectl(shell: Shell) -> None:
     eventually(lambda: "input-ended" in shell.ok("exec", "web", "-c", "main", "--", "ls"), "the command has finished")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_attaches_to_what_runs_and_runs_what_one_attaches_to(shell: Shell) -> None:
     shown, _ = shell.terminal("echo at-$((40+2)); exit\n", "attach", "-it", "tty")
     assert "at-42" in shown
@@ -183,7 +185,7 @@ def test_logs_are_read_followed_and_refused_in_words(shell: Shell) -> None:
         assert following.stdout.readline() == b"later\n"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_files_are_copied_both_ways(shell: Shell, tmp_path: Path) -> None:
     (tmp_path / "site").mkdir()
     data = os.urandom(5 << 20)
@@ -194,7 +196,7 @@ def test_files_are_copied_both_ways(shell: Shell, tmp_path: Path) -> None:
     assert (tmp_path / "back" / "big").read_bytes() == data
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_ports_are_reached_and_proxied(shell: Shell) -> None:
     with shell.background("port-forward", "svc/web", ":80") as forwarding:
         assert forwarding.stdout is not None
@@ -209,7 +211,7 @@ def test_ports_are_reached_and_proxied(shell: Shell) -> None:
     assert shell.ok("get", "--raw", f"{base}/pods/web/proxy") == "hello\n"  # by a redirect to …/proxy/
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_container_is_added_to_look_at_a_running_pod(shell: Shell) -> None:
     if shell.version < (1, 23):
         pytest.skip("before 1.23 kubectl debug spoke an alpha interface that no Kubernetes serves any more")
@@ -227,7 +229,7 @@ def test_a_container_is_added_to_look_at_a_running_pod(shell: Shell) -> None:
     assert pod.ready
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("shell", KUBECTLS[-1:], indirect=True, ids=str)
 def test_drain_waits_for_what_a_disruption_budget_needs(shell: Shell) -> None:
     template = {

@@ -75,7 +75,7 @@ def reader(station: Workstation, lab_name: str) -> Iterator[Reader]:
 @pytest.mark.parametrize(
     "page",
     [
-        pytest.param(page, marks=[] if page in SAMPLED_PAGES else [pytest.mark.slow])
+        pytest.param(page, marks=[] if page in SAMPLED_PAGES else [pytest.mark.release])
         for page in PAGES
         if page not in (*FIRST_HOUR, DEPLOY_GUIDE) and any(block.is_run for block in blocks(page))
     ],

@@ -12,7 +12,7 @@ from tests.support.patience import PATIENCE_S
 CHART = "./examples/chart"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_package_is_upgraded_goes_back_and_leaves_nothing(lab: Lab) -> None:
     def package(*words: str) -> str:
         return lab.steer("package", *words)
@@ -34,7 +34,7 @@ def test_a_package_is_upgraded_goes_back_and_leaves_nothing(lab: Lab) -> None:
     assert lab.steer("get", "deployments,services,configmaps", "-l", "app=hello", "-o", "name") == ""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_interrupted_install_can_be_upgraded_even_with_the_field_manager_of_0_2(lab: Lab, namespace: str) -> None:
     arguments = ("hello", CHART, "-n", namespace, "--set", "image=nosuch:v1")
     with subprocess.Popen([STEER, "package", "install", *arguments, "--wait"], env=lab.environment) as install:
@@ -49,7 +49,7 @@ def test_an_interrupted_install_can_be_upgraded_even_with_the_field_manager_of_0
     assert [entry["manager"] for entry in managers] == ["helm"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_each_command_is_one_change_and_undo_leaves_a_usable_release(lab: Lab, namespace: str) -> None:
     def newest_change(*command: str) -> str:
         lab.steer("package", *command, "-n", namespace)

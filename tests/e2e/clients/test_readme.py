@@ -17,7 +17,7 @@ from tests.support import newcomer
 from tests.support.manual import Block
 
 INSTALLATION_S = 900
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(4 * INSTALLATION_S)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(4 * INSTALLATION_S)]
 
 
 def rename_default_lab(clone: Path, name: str) -> None:

@@ -21,6 +21,8 @@ from steersman_lab.topology import GRPC_PORT
 from tests.e2e.labs import assert_no_traceback
 from tests.e2e.raised import STEER, Lab, deployment, pod, service
 
+pytestmark = pytest.mark.three_members
+
 
 def changed(document: Document, change: Callable[[Document], object]) -> str:
     document = copy.deepcopy(document)
@@ -246,7 +248,7 @@ def answer_without_certificate(lab: Lab) -> bytes:
         return b""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_used_up_join_token_is_refused(lab: Lab, tmp_path: Path) -> None:
     made = json.loads(lab.steer("token", "create", "--uses", "1", "--ttl", "10m", "-o", "json"))
     servers = [part for host in lab.topology.controls for part in ("--server", f"{host.address}:{GRPC_PORT}")]

@@ -72,7 +72,7 @@ def run_example(example, pattern, environment, directory):
     assert re.search(pattern, output.read_text()), output.read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_examples_run(lab, tmp_path):
     (tmp_path / "web.yaml").write_text(MANIFEST)
     try:

@@ -20,7 +20,7 @@ from steersman.testing import simulated_cluster
 from tests.e2e.raised import BUSYBOX
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 class Door(Resource, api_version="parity.example.com/v1"):

@@ -19,7 +19,7 @@ from tests.e2e.raised import BUSYBOX, Lab, eventually, pod
 from tests.peers.kubectl.versions import chosen
 from tests.support.patience import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.release, pytest.mark.three_members]
 
 
 def test_a_close_delivers_the_input_and_the_command_runs_to_its_end(lab: Lab, namespace: str) -> None:

@@ -45,7 +45,7 @@ def assert_heals(process: subprocess.Popen[str], events: Events, number: int, li
 
 
 @pytest.mark.timeout((COUNT + 3) * PATIENCE_S)
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_cluster_heals_after_every_event(tmp_path: Path) -> None:
     draw = random.Random(SEED)
     pool = f"--control-flag=--load-balancer-addresses={probe.BALANCER}-{probe.BALANCER}"

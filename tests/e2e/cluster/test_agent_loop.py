@@ -19,7 +19,7 @@ from tests.e2e.cluster.servingpods import NODE, PASSES, container, pod
 from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import Document, Lab, eventually
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 GATE = "example.com/gate"
 FAILS = {"tcpSocket": {"port": 1}, "periodSeconds": 2, "failureThreshold": 10_000}

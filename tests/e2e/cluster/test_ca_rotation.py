@@ -19,7 +19,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab, eventually, pod
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("certificates"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 

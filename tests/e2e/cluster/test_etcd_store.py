@@ -16,7 +16,7 @@ from tests.e2e.raised import ROOT, Lab, deployment, eventually, service
 from tests.peers.kubectl.player import play
 from tests.peers.kubectl.versions import chosen
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 SCENARIO_DIRECTORY = ROOT / "tests" / "peers" / "kubectl" / "scenarios" / "verbs"
 # The scenarios whose results depend on the store.

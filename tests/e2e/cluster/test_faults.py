@@ -120,7 +120,7 @@ def assert_on_every_member(lab: Lab, namespace: str, acknowledged: list[int], tm
         eventually(all_there, f"every acknowledged write is on {member}", every=0.5)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_killing_agents_and_containerd_restarts_no_container(lab: Lab, namespace: str) -> None:
     lab.apply(deployment("steady", 6), service("steady"), pod("asker"), namespace=namespace)
     pods = [*lab.wait_count(namespace, "app=steady", 6), *lab.wait_ready(namespace, "asker")]
@@ -141,7 +141,7 @@ def test_killing_agents_and_containerd_restarts_no_container(lab: Lab, namespace
     eventually(lambda: {node: lab.running(node) for node in lab.nodes} == running, "the same containers run")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_killed_shim_costs_one_restart_and_leaves_no_second_instance(lab: Lab, namespace: str) -> None:
     marker = "sleep 4712"  # one process that never forks: a child has its parent's command line until it runs its own
     lab.apply(deployment("victim", 1, f"exec {marker}"), namespace=namespace)
@@ -162,7 +162,7 @@ def test_a_killed_shim_costs_one_restart_and_leaves_no_second_instance(lab: Lab,
     ), instances
 
 
-@pytest.mark.parametrize("how", ["process", pytest.param("host", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("how", ["process", pytest.param("host", marks=pytest.mark.release)])
 def test_every_acknowledged_write_survives_the_leaders_death(
     lab: Lab, namespace: str, tmp_path: Path, how: str
 ) -> None:
@@ -183,7 +183,7 @@ def test_every_acknowledged_write_survives_the_leaders_death(
     assert_on_every_member(lab, namespace, writer.acknowledged, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_leader_cut_off_gives_way_and_comes_back_without_loss(lab: Lab, namespace: str, tmp_path: Path) -> None:
     with Writer(lab, namespace).writing() as writer:
         writer.more(20)
@@ -200,7 +200,7 @@ def test_a_leader_cut_off_gives_way_and_comes_back_without_loss(lab: Lab, namesp
     assert_on_every_member(lab, namespace, writer.acknowledged, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_member_without_disk_space_steps_down_says_so_and_comes_back(
     lab: Lab, namespace: str, tmp_path: Path
 ) -> None:
@@ -250,7 +250,7 @@ def test_a_member_without_disk_space_steps_down_says_so_and_comes_back(
         eventually(caught_up, f"{victim} has the last write", every=0.5)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_killed_nodes_pods_run_elsewhere_soon_and_the_node_comes_back_clean(lab: Lab, namespace: str) -> None:
     lab.apply(deployment("web", 6), service("web"), namespace=namespace)
     lab.wait_count(namespace, "app=web", 6)
@@ -289,7 +289,7 @@ def test_a_killed_nodes_pods_run_elsewhere_soon_and_the_node_comes_back_clean(la
     lab.wait_ready(namespace, "newcomer")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_applications_notice_nothing_of_an_absent_control_plane_nor_of_a_neighbours_bad_volume(
     lab: Lab, namespace: str
 ) -> None:
@@ -303,7 +303,7 @@ def test_applications_notice_nothing_of_an_absent_control_plane_nor_of_a_neighbo
         assert not found["problem"], found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_node_cut_off_stops_pods_that_ask_for_it_before_their_replacements_start(lab: Lab, namespace: str) -> None:
     ticking = "while :; do read -r now rest < /proc/uptime; echo tick $now; sleep 0.1; done"
     ticker = deployment("ticker", 1, ticking)
@@ -339,7 +339,7 @@ def test_a_node_cut_off_stops_pods_that_ask_for_it_before_their_replacements_sta
     )
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_paused_host_is_given_up_and_taken_back(lab: Lab) -> None:
     """A host that stands still, its connections open: the leader must be replaced, not waited for."""
     old = lab.leader()
@@ -358,7 +358,7 @@ def test_a_paused_host_is_given_up_and_taken_back(lab: Lab) -> None:
     lab.steer("delete", "configmap", "meanwhile")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_drill_that_is_interrupted_undoes_its_fault_and_says_what_it_found(lab: Lab) -> None:
     arguments = ("drill", "kill-node", "--name", lab.topology.name, "--for", "1h", "-o", "json")
     drill = subprocess.Popen(
@@ -383,13 +383,13 @@ def test_a_node_that_lost_a_volume_does_not_replace_it_with_an_empty_one(lab: La
     assert [promise["kept"] for promise in verdict["promises"]] == [True] * 3, verdict
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pod_that_fills_a_nodes_memory_or_disk_is_evicted_alone(lab: Lab) -> None:
     verdict = json.loads(lab.steer("drill", "full-node", "--name", lab.topology.name, "-o", "json"))
     assert [promise["kept"] for promise in verdict["promises"]] == [True] * 8, verdict
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_drill_fills_no_disk_that_holds_a_users_trash(lab: Lab, namespace: str) -> None:
     def trash() -> list[str]:
         return [item.state for item in lab.client.list(TrashedVolume).items if item.spec.namespace == namespace]

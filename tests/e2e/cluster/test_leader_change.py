@@ -16,7 +16,7 @@ from tests.e2e.raised import STEER, Lab, eventually, pod
 from tests.peers.kubectl.versions import chosen
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 TICKING = "while :; do echo tick; sleep 0.5; done"
 FLAGS = {"default": (), "followers": ("--control-flag=--follower-sessions-from=0",)}

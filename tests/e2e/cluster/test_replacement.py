@@ -113,7 +113,7 @@ def replaced(tmp_path: Path) -> Iterator[Lab]:
         yield found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_follows(
     replaced: Lab, tmp_path: Path
 ) -> None:

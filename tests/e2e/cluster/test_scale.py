@@ -14,7 +14,7 @@ from tests.e2e.labs import raised
 NODES, PODS = 30, 300
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_many_pods_and_a_restart_of_the_member_disturb_nobody(tmp_path: Path) -> None:
     with raised("h", 1, 1, tmp_path, "--control-flag=--node-lease=60s") as lab:
         topology = lab.topology

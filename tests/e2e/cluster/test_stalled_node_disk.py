@@ -18,7 +18,7 @@ from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import Lab, eventually
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ import pytest
 from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 FILE = ("compose", "-f", "examples/compose/compose.yaml", "-p", "visits")
 VISIT = ("exec", "-T", "web", "wget", "-q", "-O", "-", "http://localhost:8000/")

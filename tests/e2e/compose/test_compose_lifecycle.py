@@ -18,7 +18,7 @@ from steersman_cli.compose.releases import _images
 from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 STORE = {"image": "cases.test/store", "stop_grace_period": "1s", "restart": "always"}
 

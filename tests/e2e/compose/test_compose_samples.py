@@ -37,7 +37,7 @@ def test_every_key_of_the_samples_has_an_effect(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", PLAYED)
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_sample_answers(lab: Lab, name: str) -> None:
     compose = ("compose", "-f", str(SAMPLES / f"{name}.yaml"), "-p", name)
     service, answer = ANSWERS[name]

@@ -17,7 +17,7 @@ from tests.e2e.compose.shop import Shop, page
 from tests.e2e.labs import raised
 from tests.e2e.raised import STEER, Lab, eventually
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1200)]
 SEVERAL_NETWORKS = """\
 services:
   web: {networks: [front, back]}

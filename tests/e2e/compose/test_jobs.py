@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(600)]
 
 APP = {"image": "cases.test/app", "stop_grace_period": "1s"}
 Compose = Callable[..., str]

@@ -13,7 +13,7 @@ from steersman.types import Pod
 from tests.e2e.raised import BUSYBOX, STEER, Lab, eventually
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 BINARY = random.Random(1).randbytes(3 << 20) + b"\r\n" + b"x" * (2 << 20) + b"\r"
 MORE_THAN_A_LOG = 60 << 20

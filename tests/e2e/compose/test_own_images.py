@@ -12,7 +12,7 @@ from steersman.clock import SystemEntropy
 from tests.e2e.advice import follow
 from tests.e2e.raised import BUSYBOX, Lab, eventually
 
-pytestmark = pytest.mark.suite("compose")
+pytestmark = pytest.mark.release
 IDLE = "trap exit TERM; sleep 3600 & wait"
 
 

@@ -10,7 +10,7 @@ from tests.e2e.compose.shop import Shop, page
 from tests.e2e.raised import eventually
 from tests.e2e.releasedlab import released_lab
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.needs("history"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("history"), pytest.mark.timeout(1200)]
 
 
 def test_only_accepted_releases_run_after_an_upgrade(tmp_path: Path) -> None:

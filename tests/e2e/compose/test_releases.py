@@ -20,7 +20,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, STEER, Lab, eventually
 from tests.world.pebble import BLOCKED_HOST, pebble, write_server_files
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1200)]
 ACME_PORT = 444  # in the lab's own network
 NUMBERS = itertools.count(1)
 

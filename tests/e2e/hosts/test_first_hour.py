@@ -24,7 +24,7 @@ from tests.e2e.raised import STEER, eventually, pod
 from tests.support.patience import PATIENCE_S
 from tests.world import BUSYBOX_MARK, NGINX_PAGE, names
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 SMALL = ("--control", "1", "--nodes", "1")
 WAIT = f"--timeout={PATIENCE_S:.0f}s"

@@ -18,7 +18,7 @@ from steersman_lab import cgroups, network
 from tests.e2e.raised import STEER, Lab, deployment, eventually, own_topology, pod
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 BALANCER = " steersman_lab.balancer "
 

@@ -93,7 +93,7 @@ def test_the_reason_and_the_prompt_go_to_the_terminal_while_input_and_output_are
     assert json.loads((station.home / "result.json").read_text())["state"] == "deleted"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_ctrl_c_at_the_prompt_ends_the_command_without_a_traceback(station: Workstation) -> None:
     set_sudoers(station, WITH_PASSWORD)
     with typed(station, DOWN) as terminal:
@@ -110,14 +110,14 @@ def test_a_user_who_may_not_use_sudo_sees_the_command_and_gets_an_error(station:
     assert f"sudo {DOWN}" in terminal.screen
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_rule_for_steer_alone_is_enough(station: Workstation) -> None:
     set_sudoers(station, f"{USER} ALL=(root) NOPASSWD: {STEER} lab *")
     with typed(station, f"no_proxy=localhost STEERSMAN_OFFLINE=1 {DOWN}") as terminal:
         assert terminal.exit_code() == 0, terminal.screen
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_without_a_terminal_the_exact_command_is_printed_if_sudo_needs_a_password(station: Workstation) -> None:
     set_sudoers(station, WITH_PASSWORD)
     refused = station.run(*DOWN.split())
@@ -125,7 +125,7 @@ def test_without_a_terminal_the_exact_command_is_printed_if_sudo_needs_a_passwor
     assert refused.stderr.endswith(f"Run:\n  sudo {DOWN}\n")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_users_relative_configuration_is_changed_and_stays_theirs(station: Workstation) -> None:
     set_sudoers(station, f"{USER} ALL=(ALL) NOPASSWD: ALL", 'Defaults env_keep += "HOME XDG_CACHE_HOME"')
     configuration = "current: absent\nclusters: {absent: {ca: /var/lib/steersman/lab/absent/pki/ca.crt}}\n"

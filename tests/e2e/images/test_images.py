@@ -10,7 +10,7 @@ import pytest
 from tests.e2e import dockerengine
 from tests.e2e.raised import Lab
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 BUILDER = os.environ["STEERSMAN_BUILDER"]
 DOCKERFILE = """FROM busybox

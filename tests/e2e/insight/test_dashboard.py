@@ -15,7 +15,7 @@ from steersman.document import Document
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, deployment, eventually, pod, service
 from tests.support.browser import AXE, CUT_TEXTS, SERIOUS_VIOLATIONS, new_page, steer_ui
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 SERVE = "mkdir -p /www; echo hello >/www/index.html; exec httpd -f -p 8080 -h /www"
 

@@ -15,7 +15,7 @@ from tests.integration.dashboard.shop import button, go, link
 from tests.integration.registries import MockRegistry, noisy_image
 from tests.support.browser import new_page, steer_ui
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture

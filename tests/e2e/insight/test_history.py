@@ -11,6 +11,8 @@ import pytest
 from steersman_control.ca import files
 from tests.e2e.raised import Lab, deployment, eventually
 
+pytestmark = pytest.mark.three_members
+
 SECRET = base64.b64encode(b"correct-horse-battery-staple").decode()
 
 
@@ -43,7 +45,7 @@ def test_objects_are_shown_as_they_were(lab: Lab, namespace: str, painted: list[
     assert (gone.returncode, "NotFound" in gone.stderr) == (1, True)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_was_forgotten_or_never_was_is_refused_in_one_sentence(lab: Lab, namespace: str) -> None:
     early = lab.run("get", "nodes", "--at", "9d")
     assert early.returncode == 1
@@ -53,7 +55,7 @@ def test_what_was_forgotten_or_never_was_is_refused_in_one_sentence(lab: Lab, na
     assert lab.run("get", "nodes", "--at", "10m", "--watch").returncode == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_diff_shows_what_changed_and_ends_with_one(lab: Lab, namespace: str, painted: list[int]) -> None:
     red, green, deleted = (str(revision) for revision in painted)
     changed = lab.run("-n", namespace, "diff", "--from", red, "--to", green, "cm")
@@ -68,7 +70,7 @@ def test_a_diff_shows_what_changed_and_ends_with_one(lab: Lab, namespace: str, p
     assert "not found at either point in time" in lab.run("-n", namespace, "diff", "--from", red, "cm", "nobody").stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_history_shows_who_did_what_and_each_state(lab: Lab, namespace: str, painted: list[int]) -> None:
     rows = lab.steer("-n", namespace, "history", "cm", "colour").splitlines()
     assert rows[0].split() == ["REVISION", "TIME", "AGE", "WHO", "CAUSED", "BY", "CHANGED"]
@@ -80,7 +82,7 @@ def test_history_shows_who_did_what_and_each_state(lab: Lab, namespace: str, pai
     assert "value: red" in shown
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pods_history_leads_back_to_the_person_who_applied(lab: Lab, namespace: str) -> None:
     lab.apply(deployment("web", 1), namespace=namespace)
     (pod,) = lab.wait_count(namespace, "app=web", 1)

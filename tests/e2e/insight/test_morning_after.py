@@ -12,7 +12,7 @@ from steersman.types import Job, Node
 from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import BUSYBOX, Lab, deployment, eventually
 
-pytestmark = pytest.mark.suite("evidence")
+pytestmark = pytest.mark.release
 
 FLAGS = ("--control-flag=--history-age=60s", "--control-flag=--event-ttl=20s")
 WEB = 'if [ -n "$BAD" ]; then echo "ledger $((6000 + 789)) is corrupt"; exit 1; fi; trap exit TERM; sleep 999 & wait'

@@ -27,7 +27,7 @@ def follow(lab: Lab, answer: Document) -> str:
     return "".join(lab.steer(*shlex.split(command)[1:]) for command in answer["command"].split(" && "))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_generated_faults_are_named_and_repaired(lab: Lab, namespace: str) -> None:
     cases = [
         generate(change, 1, f"{namespace}-{number}", has_run=SAMPLE[change.name])
@@ -49,7 +49,7 @@ def test_generated_faults_are_named_and_repaired(lab: Lab, namespace: str) -> No
         eventually(lambda: judge.check_repairs(fixed), "every fix repairs its application", every=2)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_fix_waits_until_the_replacement_of_a_pod_works(lab: Lab, namespace: str) -> None:
     web = manifest("deploy/web", {"envFrom": [{"configMapRef": {"name": "setings"}}]})
     lab.apply(manifest("cm/settings", {}), web, namespace=namespace)
@@ -66,7 +66,7 @@ def test_the_error_in_a_log_is_quoted(lab: Lab, namespace: str) -> None:
     assert "relation users" in follow(lab, why(lab, namespace, "job/migrate"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("request_", ["list secrets", "patch deployments", "list nodes"])
 def test_the_suggested_role_grants_the_right(lab: Lab, namespace: str, request_: str) -> None:
     question = (*request_.split(), "--as", f"system:serviceaccount:{namespace}:default")

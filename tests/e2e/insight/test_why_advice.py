@@ -12,7 +12,7 @@ from tests.e2e.diagnoses.shorthand import IMAGE, manifest
 from tests.e2e.raised import Lab, eventually
 from tests.integration.registries import MockRegistry, noisy_image
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 def why(lab: Lab, namespace: str, subject: str) -> str:

@@ -12,7 +12,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.unit.control.insight.why.glance import assert_readable
 
-pytestmark = pytest.mark.suite("why")
+pytestmark = pytest.mark.release
 
 FAULTS = [*faults.load("common"), *faults.load("further"), *faults.load("repairs")]
 

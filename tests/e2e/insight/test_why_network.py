@@ -17,7 +17,7 @@ from steersman_control.ingress.gateway.addresses import SHARED_ADDRESS
 from tests.e2e.raised import Lab, eventually, pod, service
 from tests.unit.control.insight.why.tls import tls_secret
 
-pytestmark = pytest.mark.suite("why")
+pytestmark = pytest.mark.release
 
 DEBUG_SERVICE: Final = "kubernetes.io/docs/tasks/debug/debug-application/debug-service"
 SERVICE_GUIDE: Final = "toolstac.com/troubleshoot/kubernetes-service-not-accessible"

@@ -11,7 +11,7 @@ import pytest
 from tests.e2e.raised import ROOT, Lab, eventually, pod
 from tests.peers.kubectl.versions import found
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 EXAMPLE = ROOT / "examples" / "autoscale"
 

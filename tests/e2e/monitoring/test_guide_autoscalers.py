@@ -26,7 +26,7 @@ from tests.e2e.raised import Lab, eventually
 from tests.support.manual import blocks
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("autoscalers"), pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
 
 HPA = "autoscaling/v2/HorizontalPodAutoscaler"
 STATE = "/metrics/state"  # what the alerts read

@@ -18,7 +18,7 @@ from tests.e2e.monitored.receiver import CREDENTIAL, Receiver, receiving
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("monitoring-path"), pytest.mark.needs("prometheus3"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("prometheus3"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture(scope="module")

@@ -14,6 +14,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.e2e.raised import Lab, eventually, pod
 from tests.peers.kubectl.versions import chosen
 
+pytestmark = pytest.mark.three_members
+
 KUBECTL = chosen("")[-1].path
 Read = Callable[[str, str], str]  # member, path
 MEASURED = "/apis/metrics.k8s.io/v1beta1"
@@ -45,7 +47,7 @@ def cpu(quantity: str) -> float:
     return int(quantity.removesuffix("n")) / 1e9
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_every_member_reports_the_same_and_sums_agree(lab: Lab, namespace: str, at_member: Read) -> None:
     limits = {"resources": {"limits": {"cpu": "150m", "memory": "64Mi"}}}
     lab.apply(pod("burner", "while :; do :; done", container=limits), namespace=namespace)
@@ -77,7 +79,7 @@ def test_every_member_reports_the_same_and_sums_agree(lab: Lab, namespace: str, 
         assert {where["node"] for where, _ in state["kube_node_info"]} == set(lab.nodes)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_new_leader_knows_what_is_used(lab: Lab, namespace: str, at_member: Read) -> None:
     lab.apply(pod("web", "sleep 3600"), namespace=namespace)
     lab.wait_ready(namespace, "web")
@@ -112,7 +114,7 @@ def test_pages_need_a_right_and_nodes_open_only_the_ports_of_kubernetes(lab: Lab
     assert 'cannot get resource "nodes/proxy"' in refused.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_add_ons_find_the_kubelets_api_logs_and_volumes(lab: Lab, namespace: str) -> None:
     lab.apply(pod("talker", "echo hello; sleep 3600"), namespace=namespace)
     (talker,) = lab.wait_ready(namespace, "talker")

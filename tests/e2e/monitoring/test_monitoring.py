@@ -19,7 +19,7 @@ from tests.e2e.advice import filled
 from tests.e2e.monitored import known_load
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 DASHBOARDS = ROOT / "monitoring" / "grafana" / "dashboards"
 EXAMPLE = ROOT / "examples" / "metrics" / "counter.yaml"

@@ -24,7 +24,7 @@ from tests.e2e.monitored.receiver import Message, Receiver
 from tests.e2e.raised import Lab, eventually, pod
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("monitoring-path"), pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
 
 HOSTS = os.environ.get("STEERSMAN_OUTAGE_HOSTS", "control-1,control-2,control-3,spare,prometheus").split(",")
 MESSAGE_WITHIN_S = 120

@@ -24,7 +24,7 @@ from tests.e2e.monitored.faults import Fault
 from tests.e2e.raised import eventually
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("monitoring"), pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
 
 FAULTS = faults.ALL if os.environ.get("STEERSMAN_MONITORING_FAULTS") == "all" else faults.SAMPLE
 PAGE = 5  # the most alerts that one cause may have

@@ -24,7 +24,7 @@ from tests.e2e.monitored.prometheus import has_data
 from tests.e2e.raised import eventually
 
 pytestmark = [
-    pytest.mark.suite("public-dashboards"),
+    pytest.mark.release,
     pytest.mark.needs("prometheus3", "public-dashboards"),
     pytest.mark.timeout(1800),
 ]

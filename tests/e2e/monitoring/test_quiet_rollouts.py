@@ -14,7 +14,7 @@ from tests.e2e.raised import ROOT, eventually
 
 MINUTES = float(os.environ.get("STEERSMAN_ROLLOUT_MINUTES", "30"))
 pytestmark = [
-    pytest.mark.suite("quiet-rollouts"),
+    pytest.mark.release,
     pytest.mark.needs("prometheus3"),
     pytest.mark.timeout(MINUTES * 60 + 900),
 ]

@@ -14,7 +14,7 @@ from steersman.types import Node
 from steersman_common.network.podencryption import published_keys
 from tests.e2e.raised import Lab, eventually, own_topology, pod
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest")]
 
 SERVER = "mkdir /www && head -c 200000 /dev/zero >/www/file && exec httpd -f -p 8080 -h /www"
 FLAGS = ("--control-flag=--wireguard-key-rotation=1m", "--control-flag=--node-lease=2m", "--timeout", "900")

@@ -17,7 +17,7 @@ from tests.support.ports import free_ports
 from tests.world import NGINX_PAGE, names
 from tests.world.pebble import pebble
 
-pytestmark = pytest.mark.suite("certificates")
+pytestmark = pytest.mark.release
 
 MEMBERS = os.environ.get("STEERSMAN_E2E_MEMBERS", "3")
 LIFETIME_S = 60

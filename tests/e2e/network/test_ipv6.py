@@ -16,7 +16,7 @@ from tests.e2e import labs
 from tests.e2e.network.mesh import check_mesh
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
-pytestmark = pytest.mark.suite("ipv6")
+pytestmark = pytest.mark.release
 
 NAMESPACE = "default"
 

@@ -10,7 +10,7 @@ from steersman.types import Node, Pod, Service
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_pods_and_nodes_reach_pods_on_every_pair_of_hosts(lab: Lab, namespace: str) -> None:
     """With real packets, small ones and full ones, and without a translated source address between pods."""
     script = (
@@ -68,7 +68,7 @@ def test_services_are_found_by_environment_and_by_name(lab: Lab, namespace: str)
     assert seeker.status.pod_ip
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_service_spreads_over_its_ready_pods_and_refuses_without_any(lab: Lab, namespace: str) -> None:
     lab.apply(service("web"), deployment("web", 3), pod("asker"), namespace=namespace)
     pods = lab.wait_count(namespace, "app=web", 3)
@@ -101,7 +101,7 @@ def test_a_service_spreads_over_its_ready_pods_and_refuses_without_any(lab: Lab,
     )
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_node_reports_a_firewall_rule_that_blocks_its_pods(lab: Lab) -> None:
     node = lab.nodes[0]
     # This rule hits only the self-test's own address, so tests that share the lab are not disturbed.

@@ -51,7 +51,7 @@ def test_a_load_balancer_and_its_node_port_answer_on_this_machine(lab: Lab, name
     eventually(closed, "nobody listens there any more")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_network_policy_lets_in_whom_it_names_wherever_they_run(lab: Lab, namespace: str) -> None:
     lab.apply(service("web"), deployment("web", 2), namespace=namespace)
     lab.wait_count(namespace, "app=web", 2)

@@ -28,7 +28,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.support import addons
 
-pytestmark = [pytest.mark.suite("traefik"), pytest.mark.needs("traefik")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("traefik")]
 
 POOL = "--control-flag=--load-balancer-addresses=172.29.0.200-172.29.0.210"
 MANIFESTS = list(yaml.safe_load_all(Path(__file__).with_name("traefik.yaml").read_text()))

@@ -16,7 +16,7 @@ from tests.e2e.teams.team import Team
 from tests.support.browser import new_page, steer_ui
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 REVISION = "deployment.kubernetes.io/revision"
 SCRIPT = 'echo "mode is $MODE <b>"; [ $MODE = good ] || exit 1; echo serving; exec sleep 1000'

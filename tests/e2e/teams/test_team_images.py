@@ -66,7 +66,7 @@ def test_only_the_owner_reads_its_image(owner: Team, other: Team, digest: str, t
     assert "copy:1 loaded" in owner.steer("image", "load", archive, "-t", "copy:1")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.usefixtures("digest")
 def test_a_teams_image_hides_nothing_outside_its_namespace(lab: Lab, owner: Team, other: Team, tmp_path: Path) -> None:
     other.steer("image", "build", "-t", APP, "-t", BUSYBOX, write_dockerfile(other, tmp_path))
@@ -80,7 +80,7 @@ def test_a_teams_image_hides_nothing_outside_its_namespace(lab: Lab, owner: Team
         other.steer("image", "remove", APP, BUSYBOX)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_compose_builds_and_runs_in_the_teams_namespace(lab: Lab, owner: Team, tmp_path: Path) -> None:
     service = {"build": write_dockerfile(owner, tmp_path), "command": ["sleep", "1000"], "stop_grace_period": "1s"}
     (tmp_path / "compose.yaml").write_text(json.dumps({"name": "shop", "services": {"worker": service}}))

@@ -57,7 +57,7 @@ def test_a_command_answers_only_the_owner(owner: Team, other: Team, revisions: d
         assert "settings" in command or "settings" not in refused.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.usefixtures("revisions")
 def test_cluster_wide_views_leave_out_the_other_team(lab: Lab, owner: Team, other: Team) -> None:
     (node,) = (pod.spec.node_name for pod in lab.pods(owner.namespace))
@@ -105,7 +105,7 @@ def test_a_report_is_for_administrators(lab: Lab, owner: Team, other: Team, tmp_
     assert owner.namespace.encode() in gzip.decompress(report.read_bytes())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_only_the_owner_undoes_its_change(lab: Lab, owner: Team, other: Team) -> None:
     def stored() -> Document:
         return lab.client.get("configmaps", "undone", owner.namespace)

@@ -104,7 +104,7 @@ def test_the_other_team_cannot_change_or_bypass_a_mesh_service(lab: Lab, owner: 
         owner.steer("label", "service", "web", f"{mesh.LABEL}-")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_proxy_does_not_carry_the_other_team_past_a_network_policy(lab: Lab, owner: Team, other: Team) -> None:
     (server,) = lab.wait_count(owner.namespace, "app=web", 1)
     target, through = f"web.{owner.namespace}.svc.cluster.local", f"through.{host_of(other)}"
@@ -130,7 +130,7 @@ def why(team: Team, *question: str) -> str:
     return team.steer("why", *question, "-o", "json")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_why_follows_a_url_only_for_its_owner(owner: Team, other: Team) -> None:
     url = f"http://shop.{host_of(owner)}/"
     namespaces = other.namespace, owner.namespace
@@ -147,7 +147,7 @@ def test_why_follows_a_url_only_for_its_owner(owner: Team, other: Team) -> None:
         assert answer.get("findings") == before[namespace].get("findings")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_why_connects_only_from_the_callers_pods_and_hides_the_other_teams_policies(
     lab: Lab, owner: Team, other: Team
 ) -> None:

@@ -16,7 +16,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Lab, eventually
 from tests.interruptions import Scenario, interrupt_each_step, run
 
-pytestmark = [pytest.mark.suite("compose"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 NUMBERS = count(1)
 REPLICATED = {"driver": "replicated", "driver_opts": {"size": "64Mi"}}
 

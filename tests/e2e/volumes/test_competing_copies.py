@@ -16,7 +16,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import repository_flags, scale, start_database
 
-pytestmark = pytest.mark.suite("data")
+pytestmark = pytest.mark.release
 
 USE_AS_IT_IS = "volumes.data: steer annotate pvc {} {}-"
 ADOPT = "volumes.copies: steer volume adopt {} --node={} --claim {}"

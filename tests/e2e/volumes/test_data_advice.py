@@ -13,7 +13,7 @@ from tests.e2e.advice import follow
 from tests.e2e.raised import STEER, Lab, eventually
 from tests.e2e.sampledata import database, scale, start_database
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 RETENTION = "persistentVolumeClaimRetentionPolicy"
 

@@ -101,7 +101,7 @@ def run_history(seed: int, length: int, directory: Path, report: Report) -> None
 
 
 @pytest.mark.timeout(TEST_S + STEPS * PATIENCE_S / 10)
-@pytest.mark.slow
+@pytest.mark.release
 def test_no_history_of_commands_loses_or_mixes_up_data(tmp_path_factory: pytest.TempPathFactory) -> None:
     report, seeds = Report(), count(FIRST_SEED)
     started = time.monotonic()

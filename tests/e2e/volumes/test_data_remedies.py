@@ -22,7 +22,7 @@ from tests.e2e.sampledata import Claim, file_names, repository_flags, write_file
 from tests.interruptions import run
 from tests.peers.kubectl.versions import chosen
 
-pytestmark = pytest.mark.suite("data")
+pytestmark = pytest.mark.release
 
 FROM_TRASH = "volumes.trash: steer volume restore {} --claim {}-{}"
 

@@ -16,7 +16,7 @@ from steersman_lab.restrictions import BACKUP_DIRECTORY
 from tests.e2e.advice import follow
 from tests.e2e.raised import BUSYBOX, Lab, eventually, own_topology
 
-pytestmark = [pytest.mark.suite("backup"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 SEED = int(os.environ.get("STEERSMAN_DATA_SEED", "1"))
 HOME, OTHER = "node-2", "node-1"
 # The last two are named like the image and the description of a provisioned volume.

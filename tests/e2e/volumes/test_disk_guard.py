@@ -18,7 +18,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Lab, eventually
 from tests.e2e.volumes.volumefaults import claim, user
 
-pytestmark = pytest.mark.suite("data")
+pytestmark = pytest.mark.release
 
 NODE = "node-1"
 NAMESPACE = "default"

@@ -17,7 +17,7 @@ from steersman import ApiError
 from steersman.types import DaemonSet, Pod
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 KUBELET = "/var/lib/kubelet"
 ATTACHMENT = "storage.k8s.io/v1/VolumeAttachment"

@@ -6,7 +6,7 @@ import pytest
 
 from tests.e2e.raised import Lab, eventually, pod
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 def test_collected_logs_hold_what_every_node_s_pods_print(lab: Lab, namespace: str) -> None:

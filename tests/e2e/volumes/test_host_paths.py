@@ -32,7 +32,7 @@ def test_pods_share_a_written_path_only_on_one_node(lab: Lab, namespace: str, ho
     assert run(lab, namespace, host_path(home), "cat /data/*", readOnly=True, node="node-2") == ["mine"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("field", ["hostPath", "local"])
 def test_a_hand_made_volume_is_on_the_node(lab: Lab, namespace: str, home: Path, field: str) -> None:
     claim = hand_made(lab, namespace, namespace, {field: {"path": str(home)}})
@@ -45,7 +45,7 @@ def test_a_hand_made_volume_is_on_the_node(lab: Lab, namespace: str, home: Path,
     lab.client.delete("persistentvolumes", namespace)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pod_gets_the_directory_that_was_prepared_on_its_node(lab: Lab, namespace: str, tmp_path: Path) -> None:
     """https://github.com/kubernetes/minikube/issues/1990: the directory must be writable for the pod's user."""
     site = tmp_path / "site"
@@ -60,7 +60,7 @@ def test_a_pod_gets_the_directory_that_was_prepared_on_its_node(lab: Lab, namesp
     assert files(site) == {"index.html": "hello\n"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_log_collector_finds_the_pods_logs_in_a_writable_var_log(lab: Lab, namespace: str) -> None:
     """https://github.com/fluent/helm-charts/issues/306: Fluent Bit's chart mounts /var/log so, and a system file."""
     lab.apply(pod("talker", f"echo {namespace}; sleep 3600", node="node-1"), namespace=namespace)
@@ -72,7 +72,7 @@ def test_a_log_collector_finds_the_pods_logs_in_a_writable_var_log(lab: Lab, nam
     assert release == Path("/etc/os-release").read_text().splitlines()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_compose_binds_the_users_files_also_where_the_node_has_written(lab: Lab, namespace: str, home: Path) -> None:
     for node in lab.nodes:
         run(lab, namespace, host_path(home), "echo node >/data/thesis", node=node)

@@ -37,7 +37,7 @@ def moving(lab: Lab, namespace: str) -> Iterator[Scenario]:
     lab.client.delete(CLAIMS, claim.name, namespace)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_interrupted_move_loses_nothing_and_can_be_repeated(lab: Lab, namespace: str) -> None:
     interrupt_each_step(partial(moving, lab, namespace), sample=2, always=[WITHOUT_VOLUME])
 
@@ -71,12 +71,12 @@ def converting(lab: Lab, namespace: str) -> Iterator[Scenario]:
     lab.client.delete(CLAIMS, claim.name, namespace)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_interrupted_move_within_a_node_loses_nothing_and_can_be_repeated(lab: Lab, namespace: str) -> None:
     interrupt_each_step(partial(converting, lab, namespace), sample=2, always=["kill at Objects.Patch #1"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_finished_pod_does_not_keep_an_image_from_becoming_a_directory(lab: Lab, namespace: str) -> None:
     claim = claim_with_image(lab, namespace)
     mounts = [{"name": "data", "mountPath": "/data"}, {"name": "data", "mountPath": "/part", "subPath": "part"}]
@@ -89,7 +89,7 @@ def test_a_finished_pod_does_not_keep_an_image_from_becoming_a_directory(lab: La
     assert (claim.files(claim.source), images_of(lab, claim)) == (["part/job", "rows"], [])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_data_written_after_a_cancelled_move_is_moved_too(lab: Lab, namespace: str) -> None:
     claim = Claim(lab, namespace)
     assert run(claim.command, claim.env, target=BEFORE_DELETION).status < 0
@@ -101,7 +101,7 @@ def test_data_written_after_a_cancelled_move_is_moved_too(lab: Lab, namespace: s
     assert (state["copies"], state["policy"]) == ([(claim.target, ["newer"])], "Delete")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -118,7 +118,7 @@ def test_a_move_never_switches_to_a_copy_that_a_concurrent_move_has_deleted(
     assert claim.files(claim.source) == ["rows"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_new_finalizer_does_not_hide_an_interrupted_move(lab: Lab, namespace: str) -> None:
     claim = Claim(lab, namespace)
     assert run(claim.command, claim.env, target=BEFORE_DELETION).status < 0
@@ -144,7 +144,7 @@ def move_beside_a_writer(lab: Lab, claim: Claim, patch: dict | None, monkeypatch
     lab.client.call(lambda client: move(client, volume, target, Mock()))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_late_write_to_the_volume_survives_its_move(
     lab: Lab, namespace: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -154,7 +154,7 @@ def test_a_late_write_to_the_volume_survives_its_move(
     assert (state["copies"], state["policy"]) == ([(claim.target, ["rows"])], "Retain")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("patch", "message"),
     [({"metadata": {"annotations": {local.MOVING_TO: None}}}, "was cancelled"), (None, "was deleted")],
@@ -169,7 +169,7 @@ def test_a_late_cancellation_or_deletion_stops_a_move(
     assert claim.files(claim.source) == ["rows"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pod_that_waits_on_the_old_node_does_not_hide_the_old_copy(lab: Lab, namespace: str) -> None:
     claim = Claim(lab, namespace)
     assert run(claim.command, claim.env, target="kill at Objects.Delete #2").status < 0

@@ -25,7 +25,7 @@ from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import database, repository_flags
 from tests.interruptions import Scenario, interrupt_each_step
 
-pytestmark = [pytest.mark.suite("interruptions"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 DEAD = "node-2"
 POINTS = (
     "kill at Objects.Create #1",  # the first claim's data is on the new node

@@ -19,7 +19,7 @@ SEED = int(os.environ.get("STEERSMAN_DATA_SEED", "1"))
 STRIDE = 1 if os.environ.get("STEERSMAN_INTERRUPTIONS") == "all" else 7
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", killedmoves.MOVES)
 def test_a_killed_move_loses_nothing_and_can_be_repeated(name: str, tmp_path: Path) -> None:
     report, kills = Report(), 0

@@ -12,7 +12,7 @@ from tests.e2e.datahistories import oldimages
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually, pod
 
-pytestmark = pytest.mark.suite("data")
+pytestmark = pytest.mark.release
 
 NODE, OTHER_NODE, NAMESPACE = "node-1", "node-2", "default"
 PARENT = local.DEFAULT_PARENT

@@ -16,7 +16,7 @@ from steersman.types import Pod
 from steersman_cli.machine import debian
 from tests.e2e.raised import ROOT, Lab, eventually, own_topology, pod
 
-pytestmark = [pytest.mark.suite("postgres"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 
 IMAGE = "postgres-patroni:15"
 ASK = "timeout 3 psql -h postgres -U postgres -qAtc"

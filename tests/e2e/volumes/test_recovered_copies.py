@@ -24,7 +24,7 @@ from tests.e2e.advice import follow
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import database
 
-pytestmark = [pytest.mark.suite("backup"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 DEAD = "node-2"
 RECOVER = ("node", "recover", DEAD, "--yes")
 

@@ -14,7 +14,12 @@ from tests.e2e.raised import BUSYBOX, pod
 from tests.e2e.volumes.hostpaths import files, hand_made, host_path, mounting, run
 from tests.support.releases import RELEASES, released_steer
 
-pytestmark = [pytest.mark.suite("releases"), pytest.mark.needs("history"), pytest.mark.timeout(1200)]
+pytestmark = [
+    pytest.mark.xdist_group("releases"),
+    pytest.mark.release,
+    pytest.mark.needs("history"),
+    pytest.mark.timeout(1200),
+]
 
 
 def without_replicas(path: Path) -> Document:

@@ -12,7 +12,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually, pod
 from tests.e2e.sampledata import repository_flags
 
-pytestmark = pytest.mark.suite("data")
+pytestmark = pytest.mark.release
 
 NODE = "node-1"
 

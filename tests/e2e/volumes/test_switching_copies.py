@@ -22,7 +22,7 @@ from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import Claim, database, repository_flags, scale
 from tests.interruptions import Scenario, interrupt_each_step, run
 
-pytestmark = [pytest.mark.suite("data"), pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 
 ADOPT = "volumes.copies: steer volume adopt {} --node={} --claim {}"
 BETWEEN_CLAIMS = "kill at Objects.Create #3"

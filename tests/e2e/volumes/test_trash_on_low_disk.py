@@ -13,7 +13,7 @@ from tests.e2e.advice import advised
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually, pod
 
-pytestmark = pytest.mark.suite("data")
+pytestmark = pytest.mark.release
 
 NODE = "node-1"
 NAMESPACE = "default"

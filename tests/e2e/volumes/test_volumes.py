@@ -8,7 +8,7 @@ from tests.e2e.raised import Lab
 from tests.e2e.volumes.volumefaults import VolumeFaults
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_deleted_claim_and_a_full_one_and_a_dead_agent_lose_nothing(lab: Lab, namespace: str) -> None:
     faults = VolumeFaults(lab, namespace)
     faults.start("bystander")
@@ -23,6 +23,6 @@ def test_an_orphaned_volume_keeps_its_node_and_can_be_adopted_or_deleted(lab: La
     VolumeFaults(lab, namespace).volume_is_orphaned()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_volume_recovers_from_a_full_disk(lab: Lab, namespace: str) -> None:
     VolumeFaults(lab, namespace).disk_is_full()

@@ -15,6 +15,8 @@ from steersman.types import Pod
 from tests.e2e.raised import STEER, Lab, eventually, pod
 from tests.support.patience import PATIENCE_S
 
+pytestmark = pytest.mark.three_members
+
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 # Run in a pod's network namespace with the files that its container sees: busybox has no TLS.
 ASK = """
@@ -92,7 +94,7 @@ def test_a_pod_asks_the_api_as_its_account_from_its_first_moment_until_its_last(
     eventually(lambda: "teller" not in {n["metadata"]["name"] for n in lab.client.list("namespaces")}, "it is gone")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_agent_that_comes_back_keeps_tokens_and_a_lost_member_is_no_endpoint(lab: Lab, namespace: str) -> None:
     lab.apply(pod("r", "sleep 36003"), namespace=namespace)
     (found,) = lab.wait_ready(namespace, "r")

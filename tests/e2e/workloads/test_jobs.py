@@ -47,7 +47,7 @@ def test_an_exit_code_that_cannot_be_helped_fails_the_job_at_once(lab: Lab, name
     assert "failed with exit code 42 matching FailJob rule at index 0" in message
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_restarts_in_place_count_against_the_limit(lab: Lab, namespace: str) -> None:
     lab.apply(
         job("again", "echo reason-$((6 * 7)); exit 3", backoffLimit=1, pod={"restartPolicy": "OnFailure"}),
@@ -60,7 +60,7 @@ def test_restarts_in_place_count_against_the_limit(lab: Lab, namespace: str) -> 
     assert "reason-42" in lab.run("why", "-n", namespace, "job/again").stdout
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_deleted_pod_is_replaced_when_it_has_ended(lab: Lab, namespace: str) -> None:
     lab.apply(job("kept", "sleep 3600", podReplacementPolicy="Failed"), namespace=namespace)
     (first,) = lab.wait_count(namespace, "job-name=kept", 1)
@@ -77,7 +77,7 @@ def test_a_deleted_pod_is_replaced_when_it_has_ended(lab: Lab, namespace: str) -
     eventually(lambda: not lab.pods(namespace, "job-name=kept"), "its pods go")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_cron_job_makes_jobs_and_goes_with_them(lab: Lab, namespace: str) -> None:
     template = {"spec": {**job("", "echo tick")["spec"], "ttlSecondsAfterFinished": 600}}
     spec = {"schedule": "@every 1s", "jobTemplate": template, "successfulJobsHistoryLimit": 1}

@@ -20,6 +20,8 @@ from steersman.types import Service
 from tests.e2e.raised import FRONTEND, STEER, Lab, eventually, pod, visitor
 from tests.support.patience import PATIENCE_S
 
+pytestmark = pytest.mark.three_members
+
 GUESTBOOK = "examples/guestbook/"
 FRONTENDS = "tier=frontend"
 
@@ -155,7 +157,7 @@ def test_describe_shows_the_pods_story(lab: Lab, guestbook: object) -> None:
     assert first.name in lab.steer("describe", "node", first.spec.node_name)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_scale_to_ten_and_back(lab: Lab, guestbook: object) -> None:
     lab.steer("scale", "deploy/frontend", "--replicas", "10")
     lab.steer("rollout", "status", "deploy/frontend")
@@ -174,7 +176,7 @@ def test_scale_to_ten_and_back(lab: Lab, guestbook: object) -> None:
     lab.wait_count("default", FRONTENDS, 3)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_rolling_update_loses_no_request_and_can_be_undone(lab: Lab, guestbook: object) -> None:
     lab.apply(pod("visitor", visitor("http://frontend/", timeout_s=30)))
     lab.wait_ready("default", "visitor")

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.raised import Lab
 from tests.support import podtable
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 NAMESPACE = "pod-table"
 
 

@@ -19,7 +19,7 @@ def workload(kind: str, name: str, script: str, **spec: Any) -> dict[str, Any]:
     return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_members_find_each_other_by_name_and_a_stuck_rollout_goes_on(lab: Lab, namespace: str) -> None:
     def db(script: str) -> dict[str, Any]:
         return workload("StatefulSet", "db", script, replicas=3, serviceName="db")
@@ -47,7 +47,7 @@ def test_members_find_each_other_by_name_and_a_stuck_rollout_goes_on(lab: Lab, n
     assert [lab.log(namespace, name)[0] for name in names] == ["mended"] * 3
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_daemon_set_is_on_every_node_and_stays_when_one_is_drained(lab: Lab, namespace: str) -> None:
     lab.apply(workload("DaemonSet", "log", "exec sleep 3600"), namespace=namespace)
     nodes = lab.nodes

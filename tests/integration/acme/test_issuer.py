@@ -63,7 +63,7 @@ def pki(tmp_path):
     return files.PkiFolder(tmp_path / "web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_new_leader_renews_with_the_same_account_and_keeps_the_back_off(tmp_path, pki, monkeypatch):
     monkeypatch.setattr(issuer, "SETTLE_S", 0.0)
     # An order that an unplanned election interrupts is repeated at once, and a refused order only after an hour.

@@ -130,7 +130,7 @@ async def test_a_container_gets_the_preferred_devices_and_all_their_settings(nod
     assert plugin.calls[2:] == [("PreStartContainer", ["b", "c"])]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_pod_waits_until_another_pod_has_finished_with_the_device(node: DeviceHost) -> None:
     await node.add_plugin("a")
     await node.run("first", restartPolicy="Never")
@@ -151,7 +151,7 @@ async def test_pods_that_start_at_once_get_different_devices(node: DeviceHost) -
     assert {await node.widgets(pod) for pod in "xyz"} == {"a", "b", "c"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_devices_stay_allocated_when_the_agent_restarts_without_the_plugin(node: DeviceHost) -> None:
     old = await node.add_plugin("a", "b")
     await node.run("user", initContainers=[container("setup", 1)])
@@ -220,7 +220,7 @@ async def test_two_plugins_for_one_resource_may_stop_in_either_order(node: Devic
     await node.offers(1, 1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_container_starts_after_its_plugin_failed_and_stopped_during_allocate(node: DeviceHost) -> None:
     plugin = await node.add_plugin("a")
     plugin.failure = "the firmware is missing"
@@ -235,7 +235,7 @@ async def test_a_container_starts_after_its_plugin_failed_and_stopped_during_all
     assert await node.widgets("user") == "a"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_plugin_registers_through_the_plugin_watcher(node: DeviceHost) -> None:
     node.plugins.append(plugin := Plugin("a"))
     await plugin.serve(socket := node.kubelet_dir / "plugins_registry/widget.sock")
@@ -260,7 +260,7 @@ async def test_an_invalid_registration_is_refused_with_the_reason(node: DeviceHo
             await register(node.kubelet_dir, *arguments)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_second_agent_leaves_the_sockets_of_the_first_alone(
     node: DeviceHost, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -58,7 +58,7 @@ async def test_a_node_that_was_off_runs_pods_again_without_a_token(plane: Any, s
     await until(lambda: plane.ready("web"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_running_agent_renews_once_the_control_plane_is_back(
     plane: Any, stopped: Any, until: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

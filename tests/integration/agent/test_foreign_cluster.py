@@ -79,7 +79,7 @@ async def test_pods_keep_running_until_the_nodes_own_cluster_is_back(
     assert container in await host.running()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("has_new_ca", [False, True])
 async def test_an_administrator_can_move_the_node(
     plane: Any, host: Any, container: Any, tmp_path: Path, has_new_ca: bool

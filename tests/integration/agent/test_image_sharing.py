@@ -154,7 +154,7 @@ def hold_layer(registry):
     return began, release
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_nodes_that_pull_together_download_everything_once(machines, registry):
     nodes = await machines(4)
     began, release = hold_layer(registry)
@@ -169,7 +169,7 @@ async def test_nodes_that_pull_together_download_everything_once(machines, regis
     assert [node.warnings for node in nodes] == [[]] * 4
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_new_leader_and_a_restarted_agent_still_share_until_the_image_is_removed(machines, registry, plane):
     first, second, third = await machines(3)
     await first.pull(registry.name)
@@ -269,7 +269,7 @@ async def test_a_faulty_node_is_reported_and_fails_no_pull(machines, registry, t
     assert 'from node "node-0"' in warning
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("fault", ["stalls", "crawls", "cancels"])
 async def test_a_node_stops_waiting_for_a_download_that_will_not_finish(machines, registry, monkeypatch, fault):
     first, second = await machines(2)
@@ -294,7 +294,7 @@ async def test_a_node_stops_waiting_for_a_download_that_will_not_finish(machines
     stuck.cancel()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_no_node_is_blamed_for_a_full_disk_or_for_what_an_earlier_pull_left(machines, registry, monkeypatch):
     first, second = await machines(2)
     await first.pull(registry.name)
@@ -323,7 +323,7 @@ async def test_no_node_is_blamed_for_a_full_disk_or_for_what_an_earlier_pull_lef
     assert second.warnings == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_slow_upload_is_abandoned_before_its_first_chunk_is_complete(machines, registry, monkeypatch):
     first, second = await machines(2)
     await first.pull(registry.name)
@@ -342,7 +342,7 @@ async def test_a_slow_upload_is_abandoned_before_its_first_chunk_is_complete(mac
     assert (downloads(registry)[LAYER.digest], second.warnings) == (2, [])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_after_two_unreachable_nodes_no_third_one_delays_the_pull(machines, registry):
     *holders, last = await machines(4)
     for node in holders:
@@ -353,7 +353,7 @@ async def test_after_two_unreachable_nodes_no_third_one_delays_the_pull(machines
     assert ["only registries" in warning for warning in last.warnings] == [False, True]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_upload_outlasts_a_flood_of_idle_connections(machines, registry, monkeypatch):
     first, second = await machines(2)
     await first.pull(registry.name)
@@ -377,7 +377,7 @@ async def test_an_upload_outlasts_a_flood_of_idle_connections(machines, registry
     assert (downloads(registry), second.warnings) == (ONCE, [])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_leader_that_does_not_answer_is_asked_once(machines, registry, plane, monkeypatch):
     (node,) = await machines(1)
     monkeypatch.setattr(imagetracker, "ANSWER_S", 0.01)

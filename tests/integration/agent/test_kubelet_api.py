@@ -122,14 +122,14 @@ async def test_a_client_certificate_works_until_it_is_revoked(api: Api, plane: P
     assert (await api.request("/pods", user="admin"))[0] == 401
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_pods_are_listed_with_the_ids_of_their_containers(api: Api, plane: Plane) -> None:
     await plane.run_pod("web")
     pod = await eventually(lambda: plane.ready("web"))
     assert pod.status.container_statuses[0].container_id in (await api.request("/pods", "logs-token"))[1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_idle_connections_do_not_keep_a_scraper_out(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(httpserver, "MAX_CONNECTIONS", 3)
     monkeypatch.setattr(httpserver, "REQUEST_TIMEOUT_S", 3600)

@@ -10,7 +10,7 @@ from bench.slowlink import slow_link
 from steersman.v1 import streams_pb2
 from steersman_node.controlplane.session import ControlPlane
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(params=["advertised", "unadvertised"])

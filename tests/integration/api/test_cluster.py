@@ -105,7 +105,7 @@ async def test_creations_under_way_when_the_leader_dies_happen_once(three):
         assert len(await own(three, client)) == len(made)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_leadership_is_handed_over_on_request(three):
     async with three.client() as client:
         leader = await leader_of(three, client)
@@ -118,7 +118,7 @@ async def test_leadership_is_handed_over_on_request(three):
         await client.create(CONFIG_MAP)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("stops_leader", [True, False], ids=["leader", "follower"])
 async def test_a_stopping_member_fails_no_write(three, stops_leader):
     """Creates and updates cannot be repeated blindly, so each must be finished or refused before it has any effect."""
@@ -147,7 +147,7 @@ async def test_a_stopping_member_fails_no_write(three, stops_leader):
         stopped.set()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_member_that_is_behind_exports_no_outdated_state(three):
     """Outdated state would end the alerts about what the member has missed. A failed scrape holds them."""
     behind, *others = three.members

@@ -105,7 +105,7 @@ async def test_a_body_that_is_too_large_ends_only_its_stream(admin):
     assert (await admin.ask("GET", "/version")).status == 200
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_layer_is_pushed_and_pulled(admin):
     layer = os.urandom(20 << 20)  # more than the connection's window
     digest = f"sha256:{hashlib.sha256(layer).hexdigest()}"
@@ -151,7 +151,7 @@ def create_user_whose_certificate_expires(control, name: str, in_s: float) -> No
     (control.folder / f"{name}.key").write_bytes(pair.key)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_connection_takes_no_new_request_after_its_certificate_has_expired(control, member):
     create_user_whose_certificate_expires(control, "brief", in_s=5)
     async with connected(member.rest, member.tls("brief")) as client:
@@ -219,7 +219,7 @@ def hide_library() -> None:
     library.load.cache_clear()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_without_the_library_a_member_serves_http1_and_grpc_and_says_so(control, member):
     member.end()
     member.start(prepare=hide_library)

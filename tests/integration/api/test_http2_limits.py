@@ -19,7 +19,7 @@ from steersman_control.api.rest.http2 import limits
 from steersman_control.api.rest.ui import FOLDER
 from tests.support.http2 import WIDE_WINDOW, connected, frame
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 NO_EVENTS = f"{MAPS}?watch=1&labelSelector=none"

@@ -10,7 +10,7 @@ from tests.integration.api.images import digest_of, layer_of, push
 from tests.support.patience import wait_until
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 WEB = parse("web:v1")
 

@@ -136,7 +136,7 @@ def test_a_digest_does_not_open_another_namespaces_image(three, teams):
         assert ask("GET", f"/v2/{nested}/manifests/1")[0] == 400
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_index_cannot_adopt_another_namespaces_manifest_or_layers(three, teams):
     ours, _, secret = teams
     own = noisy_image(ours, 100)
@@ -150,7 +150,7 @@ def test_an_index_cannot_adopt_another_namespaces_manifest_or_layers(three, team
         assert not alice.has_blob(APP, secret.layers[0].digest)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_namespace_that_is_created_again_has_no_images(three, teams):
     _, theirs, secret = teams
     send(three, "admin", "DELETE", f"/api/v1/namespaces/{theirs}")
@@ -163,7 +163,7 @@ def test_a_namespace_that_is_created_again_has_no_images(three, teams):
         assert reason_of(images.manifest, APP) == reason_of(images.manifest, APP, secret.digest) == "NotFound"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_role_for_paths_reaches_only_the_cluster_wide_images_that_it_names(three, teams):
     ours, theirs, _ = teams
     rules = [
@@ -187,7 +187,7 @@ def test_a_role_for_paths_reaches_only_the_cluster_wide_images_that_it_names(thr
         send(three, "admin", "DELETE", f"{RBAC}/clusterrolebindings/{ours}")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_team_cannot_exceed_its_quota_with_images_or_with_uploads_of_undeclared_size(three, teams):
     ours, theirs, _ = teams
     for quota, status in (("5GB", 403), ("250k", 200)):
@@ -213,13 +213,13 @@ def test_a_team_cannot_exceed_its_quota_with_images_or_with_uploads_of_undeclare
     assert [upload_without_end() for _ in range(3)] == [202, 202, 413]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_not_even_an_administrator_may_use_the_members_endpoints(control):
     for method, path in (("GET", f"/v2/_contents/sha256:{'0' * 64}"), ("POST", "/v2/_copies")):
         assert send(control, "admin", method, path)[0] == 403
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_team_points_its_tag_back_through_any_member_but_no_other_tag(three, teams):
     ours, theirs, secret = teams
     base = parse(f"base:{ours}")
@@ -242,7 +242,7 @@ def test_a_team_points_its_tag_back_through_any_member_but_no_other_tag(three, t
             assert reason_of(unscoped.roll_back, base, good.digest) == "Forbidden"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_replaced_index_keeps_its_platforms(three, teams):
     ours, _, _ = teams
     arm, amd, other = (noisy_image(f"{ours} {number}", 100) for number in range(3))
@@ -258,7 +258,7 @@ def test_a_replaced_index_keeps_its_platforms(three, teams):
         assert all(alice.has_blob(APP, image.layers[0].digest) for image in (arm, amd))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_push_takes_the_quota_of_replaced_images_and_every_member_deletes_them(three, teams):
     ours, _, _ = teams
     limited = {"metadata": {"name": ours, "annotations": {"steersman.io/image-quota": "250k"}}}
@@ -274,7 +274,7 @@ def test_a_push_takes_the_quota_of_replaced_images_and_every_member_deletes_them
         assert (alice.history(APP).digest, alice.history(APP).kept) == (versions[2].digest, ())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_cluster_wide_image_names_the_workloads_that_a_namespaces_image_keeps_it_from(three, teams):
     ours, theirs, _ = teams
     name = parse(f"app:{ours}")

@@ -29,7 +29,7 @@ from tests.e2e import dockerengine
 from tests.integration.registries import docker_registry
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.release,
     pytest.mark.skipif(Platform.local().architecture != "amd64", reason="arm64 stands for the foreign CPU"),
 ]
 

@@ -57,7 +57,7 @@ def test_an_image_outlives_the_member_that_took_it(three):
             back.manifest(WEB)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_name_stands_for_what_it_was_given_last(control):
     with registry(control) as images:
         first, second = push(images, WEB, b"first"), push(images, WEB, b"second")
@@ -146,7 +146,7 @@ def platforms_of(images, name):
     return next(image.platforms for image in images.list() if (image.name, image.tag) == (name.repository, name.tag))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_platform_of_an_index_keeps_the_digest_when_it_is_pulled_saved_loaded_and_tagged(three, public):
     again, tagged, archive = parse("again:1"), parse("tagged:1"), io.BytesIO()
     with registry(three) as images:
@@ -230,7 +230,7 @@ async def make_leader(plane, member):
         await until(leads, f"{member.name} leads")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_push_survives_a_change_of_leader_between_its_blobs(three):
     name, file, messages = parse("interrupted:v1"), io.BytesIO(), []
 

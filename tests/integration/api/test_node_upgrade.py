@@ -79,7 +79,7 @@ def test_needrestarts_announcement_lasts_until_the_node_is_ready(host: Host, con
         assert AGENT_RESTARTED_AT not in admin.get("nodes", NAME)["metadata"].get("annotations", {})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_request_waits_for_a_slow_member_as_long_as_the_timeout_allows(control, host: Host) -> None:
     pid = control.members[0].pid
     resume = threading.Timer(MIN_REQUEST_TIMEOUT_S + 1.5, os.kill, (pid, signal.SIGCONT))

@@ -50,7 +50,7 @@ async def until(client, holds) -> encryption_pb2.EncryptionStatusResponse:
         await asyncio.sleep(0.2)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_secrets_are_on_no_disk_and_keys_rotate_without_a_stop(three: ControlPlane) -> None:
     ca = three.folder / "ca"
     copies = [three.folder / member.name for member in three.members]
@@ -124,7 +124,7 @@ def test_a_member_without_keys_does_not_start_and_says_what_to_do(tmp_path: Path
     assert "`steer-control pki encryption-key --dir DIR`, or disable encryption with --encrypt none" in done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_with_encryption_off_the_disk_shows_the_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = ControlPlane(tmp_path, 1)
     (member,) = plane.members

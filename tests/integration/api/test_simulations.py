@@ -20,7 +20,7 @@ WEB = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_simulation_shows_what_would_be_and_changes_nothing(control: ControlPlane) -> None:
     async with control.client() as client:
         async with simulate(client) as copy:
@@ -33,7 +33,7 @@ async def test_a_simulation_shows_what_would_be_and_changes_nothing(control: Con
         assert (await client.list("deployments")).items == ()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_user_can_start_a_simulation_right_after_the_previous_one(control: ControlPlane) -> None:
     async with control.client("alice") as client:
         for _ in range(2):

@@ -14,7 +14,7 @@ from tests.integration.api.conftest import ControlPlane
 from tests.support.patience import PATIENCE_S, until
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 PROGRAM = """
 import sys

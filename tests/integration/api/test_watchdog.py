@@ -16,7 +16,7 @@ from tests.integration import processes
 from tests.integration.api.conftest import ControlPlane
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 def _run_with_faults(*arguments: Any) -> None:

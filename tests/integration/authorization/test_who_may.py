@@ -238,7 +238,7 @@ async def test_the_audit_log_shows_the_calls_of_other_schedulers(plane):
     assert plane.logged(requestURI=f"{path}Offers", verb="list")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_audit_log_shows_what_undo_history_and_simulations_access(plane):
     def accesses() -> list[dict]:
         return [event for event in plane.logged() if event.get("objectRef", {}).get("name") == "indirect"]
@@ -281,7 +281,7 @@ def test_every_answer_has_an_audit_id(plane):
             assert (answer.headers["Audit-Id"] == given) if given else answer.headers["Audit-Id"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_policy_that_fails_is_not_applied_even_if_the_test_write_is_refused(plane: Plane, tmp_path: Path) -> None:
     # The copy of the Service "kubernetes" is refused for its address, and an error carries no warnings.
     source = 'from steersman.policies import mutate\n@mutate("services")\ndef divide(service):\n    1 / 0\n'

@@ -15,7 +15,7 @@ from steersman_control.promql.confinement import confine
 from steersman_control.promql.literals import QueryError
 from tests.integration.autoscale.recorded import NAMES, NOW, PROMETHEUS_3, QUERIES, SEED, Queries, result, serve
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 def recording(namespaces: dict[str, int]) -> str:

@@ -15,7 +15,7 @@ from tests.integration.autoscale.applications import CUSTOM, EXTERNAL, PREFIX, S
 from tests.integration.served import InProcessCluster
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 TARGET = {"type": "AverageValue", "averageValue": "2"}
 
 

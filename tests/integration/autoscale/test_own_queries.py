@@ -16,7 +16,7 @@ from steersman_control.autoscale.steps import Step, StepError
 from steersman_control.promql.annotations import PREFIX as ANNOTATION
 from tests.integration.autoscale.applications import EXTERNAL, PREFIX, autoscale
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 LATENCY = "histogram_quantile(0.95, sum by (le) (rate(latency_bucket[1m])))"
 RATE_BY_POD = "sum by (pod) (irate(http_requests_total[1m]))"
 AT_ONCE = {"policies": [{"type": "Pods", "value": 20, "periodSeconds": 1}]}

@@ -21,7 +21,7 @@ from steersman_control.autoscale.prometheus.source import Prometheus
 from steersman_control.autoscale.steps import StepError
 from tests.integration.autoscale.applications import PREFIX
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 FRAGMENTS = ['"', "'", "`", "\\", "{", "}", ")", ",", "#", "\n", "|", ".*", " or ", 'namespace="bank"', "\ufffd", "\0"]
 NODE_TARGETS = '{__name__="up",namespace=""}'  # only their failures are revealed
 CASES = 10  # for each resource

@@ -22,7 +22,7 @@ from steersman_control.promql.history import Start, cut
 from steersman_control.promql.literals import QueryError
 from tests.integration.autoscale.recorded import NAMES, NOW, PROMETHEUS_3, QUERIES, SEED, Queries, result, serve
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 AGE_S = 200
 CREATED = NOW - AGE_S
 START = Start(dt.datetime.fromtimestamp(CREATED, dt.UTC), dt.timedelta(seconds=AGE_S))

@@ -8,7 +8,7 @@ import pytest
 
 from tests.integration.autoscale.applications import CUSTOM, EXTERNAL, publish, total
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 SHOP = f"{CUSTOM}/namespaces/shop"
 
 

@@ -83,7 +83,7 @@ async def test_only_changes_are_sent_and_each_backup_restores_with_and_without_s
     assert describe(volume.restored_by_hand(last)) == volume.expected[last]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_reused_files_keep_their_own_attributes_and_holes(host: TransferHost, restic: Restic) -> None:
     """A restore unpacks them before their directories, whose default ACL and setgid bit they must not inherit."""
     volume = Volume(host, restic, watched=True)
@@ -113,7 +113,7 @@ async def test_hard_links_between_fifos_and_devices_are_kept(host: TransferHost,
     assert describe(volume.restored_by_hand(last)) == volume.expected[last]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_new_pod_with_the_same_fs_group_changes_no_file(host: TransferHost, restic: Restic) -> None:
     volume = await saved_volume(host, restic)
     for _ in range(2):
@@ -197,7 +197,7 @@ def test_equal_times_prove_nothing_after(event: str, tmp_path: Path, monkeypatch
     assert (b"./file" in changes.layer_of(changes.scan(volume), known).names) == (event != "nothing")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_volume_that_was_restored_or_moved_is_read_again(host: TransferHost, restic: Restic) -> None:
     volume = await saved_volume(host, restic)
     (first,) = volume.expected
@@ -217,7 +217,7 @@ async def test_a_hard_link_that_leaves_with_its_directory_is_sent_again(host: Tr
     await volume.assert_restores(await volume.back_up_and_record())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_every_file_is_read_again_after_30_days(host: TransferHost, restic: Restic) -> None:
     volume = await saved_volume(host, restic)
     for days, is_read in ((29, False), (1, True), (1, False), (-10, True)):
@@ -227,7 +227,7 @@ async def test_every_file_is_read_again_after_30_days(host: TransferHost, restic
 
 
 @both_layouts
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_room_for_a_copy_is_that_of_the_changes(
     host: TransferHost, restic: Restic, watched: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -262,7 +262,7 @@ async def test_a_writer_that_was_not_paused_makes_the_copy_live(
 
 
 @pytest.mark.parametrize("obstacle", ["mounted inside", "tmpfs", "more than 5 files", "a path of more than"])
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_volume_that_cannot_be_compared_is_sent_whole(
     host: TransferHost, restic: Restic, obstacle: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -284,7 +284,7 @@ async def test_a_volume_that_cannot_be_compared_is_sent_whole(
 @pytest.mark.parametrize(
     ("kind", "size"), [("xfs", local.RESERVED), ("xfs", ""), ("xfs", local.WATCHED), ("btrfs", local.WATCHED)]
 )
-@pytest.mark.slow
+@pytest.mark.release
 async def test_on_a_disk_with_reflinks(
     host: TransferHost, restic: Restic, tmp_path: Path, kind: str, size: str
 ) -> None:
@@ -315,7 +315,7 @@ async def test_on_a_disk_with_reflinks(
 
 
 @both_layouts
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_volume_that_is_read_without_a_copy_stays_incremental(
     host: TransferHost, restic: Restic, watched: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -95,14 +95,14 @@ def test_a_backup_with_a_live_copy_is_partial_and_never_displaces_a_complete_one
     assert choose(history.copies, Holder("shop/data", "data")).copy.backup == good
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_last_complete_backup_stays_although_each_of_its_copies_has_a_successor(restic: Restic) -> None:
     save(restic, 1)
     save(restic, 2, live_claim="uploads")
     assert prune(restic) == ([], "")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("version", ["this version", "0.9.0"])
 def test_a_cluster_with_only_partial_backups_keeps_the_newest(
     restic: Restic, monkeypatch: pytest.MonkeyPatch, version: str
@@ -114,14 +114,14 @@ def test_a_cluster_with_only_partial_backups_keeps_the_newest(
     assert prune(restic)[0] == [first, second]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_accepted_live_copy_leaves_its_backup_complete(restic: Restic) -> None:
     first, _ = save(restic, 1, live=True, accepted=True), save(restic, 2, live=True, accepted=True)
     assert [entry.summary.status for entry in History.read(restic).entries] == ["Complete", "Complete"]
     assert prune(restic)[0] == [first]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_restore_uses_a_live_copy_only_if_its_backup_is_named(restic: Restic) -> None:
     good, torn = save(restic, 1), save(restic, 2, live=True)
 
@@ -140,7 +140,7 @@ async def test_a_restore_uses_a_live_copy_only_if_its_backup_is_named(restic: Re
         await source("latest", overwrite=True)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_period_of_deleted_data_starts_after_the_trash_and_outlasts_a_clock_jump(restic: Restic) -> None:
     old, second = save(restic, 1), save(restic, 2, "empty", trash="data")
     assert "in the trash" in prune(restic, 100)[1]
@@ -153,7 +153,7 @@ def test_the_period_of_deleted_data_starts_after_the_trash_and_outlasts_a_clock_
     assert (deleted, "last copy of deleted data of claim shop/data" in warnings) == ([old], True)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_backup_before_an_overwrite_outlasts_the_count(restic: Restic) -> None:
     first, safety = save(restic, 1, lineage="a"), save(restic, 2, lineage="a b")
     save(restic, 3, lineage="a c")
@@ -182,7 +182,7 @@ async def test_a_restore_passes_over_a_damaged_copy_unless_its_backup_is_named(r
         await restore(damaged)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("problem", [local.DATA_MISSING, ""], ids=["first run", "repeated"])
 async def test_a_lost_volume_is_not_restored_from_the_latest_backup_of_a_rehearsal(
     restic: Restic, problem: str

@@ -20,7 +20,7 @@ from steersman_control.member.backupjobs import settings
 from tests.integration.backup.scheduled import PASSWORD, Scheduled
 from tests.integration.served import InProcessCluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 STEER = Path(sys.executable).with_name("steer")
 ASKS_FOR_REPO = "name the backup repository with --repo"

@@ -77,7 +77,7 @@ def test_a_directory_is_listed_and_fetched_as_it_was(volume: Volume, tmp_path: P
     assert (tmp_path / "out/mail/höles").stat().st_blocks < 100
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_copy_in_steps_is_listed_and_fetched_as_it_was(
     host: TransferHost, restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -96,14 +96,14 @@ async def test_a_copy_in_steps_is_listed_and_fetched_as_it_was(
         assert contents(tmp_path / "out" / directory) == contents(volume.path / directory)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_listing_escapes_control_characters(volume: Volume) -> None:
     lines = steer(volume.restic, "files", "--path", "mail").stdout.splitlines()
     assert "mail/sent/" in lines
     assert all(line.startswith("mail/") and "\x1b" not in line for line in lines), lines
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("volume", [2, 1], indirect=True)
 def test_hard_links_get_their_contents_from_outside_the_path(volume: Volume, tmp_path: Path) -> None:
     for path in ("mail/sent", "mail/sent/2"):
@@ -112,7 +112,7 @@ def test_hard_links_get_their_contents_from_outside_the_path(volume: Volume, tmp
     assert (tmp_path / "out/2").read_text() == "letter\n"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_only_the_layer_of_a_file_is_read(volume: Volume, tmp_path: Path) -> None:
     _, own = volume.stored_layers().values()
     damage(Repository(volume.restic.repository).pieces(own)[0])
@@ -124,7 +124,7 @@ def test_only_the_layer_of_a_file_is_read(volume: Volume, tmp_path: Path) -> Non
     assert steer(volume.restic, "fetch", first, "--path", "mail/deleted", "--to", tmp_path / "out").exit_code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_damaged_directory_is_fetched_only_with_salvage(volume: Volume, tmp_path: Path) -> None:
     damage(Repository(volume.restic.repository).pieces(next(iter(volume.stored_layers().values())))[0])
     arguments = ("fetch", "--path", "mail", "--to", tmp_path / "out")
@@ -137,7 +137,7 @@ def test_a_damaged_directory_is_fetched_only_with_salvage(volume: Volume, tmp_pa
     assert steer(volume.restic, "fetch", "--path", "log", "--to", tmp_path / "out", "--salvage").exit_code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_read_only_repository_is_salvaged_without_waiting_for_a_write(volume: Volume, tmp_path: Path) -> None:
     repository = volume.restic.repository
     damage(Repository(repository).pieces(next(iter(volume.stored_layers().values())))[0])
@@ -147,7 +147,7 @@ def test_a_read_only_repository_is_salvaged_without_waiting_for_a_write(volume: 
     assert (tmp_path / "out/mail/new").read_text() == "new\n"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_local_files_are_replaced_only_when_asked(volume: Volume, tmp_path: Path) -> None:
     (sent := tmp_path / "out/mail/sent").mkdir(parents=True, mode=0o711)
     (sent / "2").write_text("mine")
@@ -162,7 +162,7 @@ def test_local_files_are_replaced_only_when_asked(volume: Volume, tmp_path: Path
     assert ((sent / "1").samefile(sent / "2"), sent.stat().st_mode & 0o777) == (True, 0o711)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("path", "claim"), [("data/log", "data-1"), ("../log", "data-1"), ("log", "other/data-1")])
 def test_a_wrong_path_or_claim_fails(volume: Volume, tmp_path: Path, path: str, claim: str) -> None:
     assert steer(volume.restic, "files", "--path", path, claim=claim).exit_code == 1
@@ -194,7 +194,7 @@ def test_no_stored_name_or_link_leads_outside_the_target(restic: Restic, tmp_pat
     assert (target / "local/secret").stat().st_mode & 0o7777 == 0o755
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_no_file_is_written_through_a_stored_link(restic: Restic, tmp_path: Path) -> None:
     (outside := tmp_path / "outside").mkdir()
     save_archive(restic, ("./trap", tarfile.SYMTYPE, str(outside)), ("./trap/file", tarfile.REGTYPE, ""))

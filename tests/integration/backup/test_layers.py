@@ -77,7 +77,7 @@ async def test_a_schedule_keeps_the_layers_that_a_manual_backup_needs(host: Tran
     await volume.assert_restores(manual)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_layer_without_an_index_stays_while_its_backup_may_be_running(volume: Volume) -> None:
     running = f"{volume.now.strftime(catalog.ID_TIME)}-wxyz-123456"
     with volume.restic.upload("layer.tar", "prod", (layers.TAG, f"{layers.ID_TAG}={running}")) as upload:
@@ -90,14 +90,14 @@ async def test_a_layer_without_an_index_stays_while_its_backup_may_be_running(vo
     assert statuses(volume) == ["Complete"] * 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_backup_fails_if_its_layers_are_pruned_while_it_runs(volume: Volume) -> None:
     base = next(iter(volume.stored_layers().values()))
     with pytest.raises(BackupError, match="was pruned while it was being made"):
         await volume.back_up(on_frame=lambda frame: frame.volumes_ready.layered and volume.restic.run("forget", base))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_backup_fails_if_a_prune_takes_it_for_abandoned_just_before_its_manifest(
     volume: Volume, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -113,7 +113,7 @@ async def test_a_backup_fails_if_a_prune_takes_it_for_abandoned_just_before_its_
         await volume.back_up()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_prune_spares_an_abandoned_backup_that_finishes_meanwhile(
     volume: Volume, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -132,7 +132,7 @@ async def test_a_prune_spares_an_abandoned_backup_that_finishes_meanwhile(
     await volume.assert_restores(slow)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_prune_that_has_waited_for_a_backup_keeps_the_layers_that_it_has_reused(
     volume: Volume, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -157,7 +157,7 @@ async def test_a_prune_that_has_waited_for_a_backup_keeps_the_layers_that_it_has
     assert base in volume.stored_layers()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_script_follows_no_link_that_a_node_has_passed_off_as_a_file(
     volume: Volume, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -190,7 +190,7 @@ async def test_the_script_follows_no_link_that_a_node_has_passed_off_as_a_file(
     assert not list(outside.iterdir())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_index_that_cannot_be_read_makes_the_backup_read_everything(
     volume: Volume, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -207,14 +207,14 @@ async def test_a_deleted_layer_damages_its_backups_and_is_read_again(volume: Vol
     await volume.assert_restores(await volume.back_up_and_record())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_no_backup_builds_on_a_layer_of_a_damaged_copy(volume: Volume) -> None:
     damagerecords.record(volume.restic, [catalog.DamagedError(next(iter(volume.expected)), f"{volume.name}.tar", "")])
     await volume.back_up()
     assert volume.sent > PHOTO_BYTES
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_lost_data_of_a_layer_is_found_and_the_next_backup_repairs_it(volume: Volume) -> None:
     max(Path(volume.restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_size).unlink()
     volume.restic.run(*volume.restic.index_repair_command())
@@ -225,7 +225,7 @@ async def test_lost_data_of_a_layer_is_found_and_the_next_backup_repairs_it(volu
     assert not verification.verify(volume.restic, last, Mock()).damaged
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_no_backup_builds_on_a_live_copy(volume: Volume) -> None:
     volume.shell(f"head -c {PHOTO_BYTES} /dev/urandom >new")
     volume.settle()
@@ -245,7 +245,7 @@ def killing_after(frames: int):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.slow
+@pytest.mark.release
 async def test_generated_histories_restore_byte_for_byte(
     host: TransferHost, restic: Restic, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -100,7 +100,7 @@ def test_another_users_backup_keeps_its_lock(restic: Restic, directory: Path) ->
         assert locks_in(directory) == before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @needs_root
 def test_a_backup_in_another_pid_namespace_keeps_its_lock(restic: Restic, directory: Path) -> None:
     with running_backup(restic, directory):
@@ -135,7 +135,7 @@ def test_an_expired_lock_does_not_take_a_live_one_with_it(restic: Restic, direct
     assert live <= locks_in(directory)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_lock_of_our_own_killed_backup_is_removed_at_once(restic: Restic, directory: Path) -> None:
     with running_backup(restic, directory):
         assert not prunes(restic)
@@ -143,7 +143,7 @@ def test_the_lock_of_our_own_killed_backup_is_removed_at_once(restic: Restic, di
     wait_until(lambda: prunes(restic), "the end of the killed restic")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_lock_does_not_block_reading(restic: Restic, directory: Path) -> None:
     with restic.upload("file", "prod", ["tag"]) as upload:
         upload.stream.write(b"rows")
@@ -154,7 +154,7 @@ def test_a_lock_does_not_block_reading(restic: Restic, directory: Path) -> None:
         restic.ensure_repository()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("content", [b"", b"not a lock" * 20])
 def test_an_unreadable_lock_lives_for_30_minutes(restic: Restic, directory: Path, content: bytes) -> None:
     lock = directory / "locks" / ("ab" * 32)

@@ -37,7 +37,7 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[BackupCl
         yield started
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_killed_migration_keeps_the_replica_count_and_the_objects_of_others(clusters: list[BackupCluster]) -> None:
     old, new = clusters
 
@@ -67,7 +67,7 @@ def test_a_killed_migration_keeps_the_replica_count_and_the_objects_of_others(cl
     assert replicas(old) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_advice_starts_a_stopped_workload(clusters: list[BackupCluster]) -> None:
     old, new = clusters
     old.steer("create deployment files --image=nginx:1 -n shop")

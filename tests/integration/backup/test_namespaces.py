@@ -19,7 +19,7 @@ from tests.interruptions import Scenario, interrupt_each_step
 from tests.support.patience import wait_until
 from tests.support.restic import create_repository
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 CHART = """
 apiVersion: v1

@@ -145,7 +145,7 @@ async def test_writes_do_not_wait_for_a_read_that_would_exceed_the_limit(
 
 
 @pytest.mark.parametrize("position", [1, 2], ids=["first volume", "second volume"])
-@pytest.mark.slow
+@pytest.mark.release
 async def test_when_the_limit_strikes_the_rest_is_read_again_and_all_are_live(
     application: Application, position: int
 ) -> None:
@@ -159,7 +159,7 @@ async def test_when_the_limit_strikes_the_rest_is_read_again_and_all_are_live(
     assert all(map(application.saved_numbers, application.names))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_writer_that_was_not_paused_makes_the_copies_live(application: Application) -> None:
     application.on_read = application.files[0].with_name("from-the-host").touch
     assert all("outside its pods" in reason for reason in await application.back_up())
@@ -171,7 +171,7 @@ async def test_writes_do_not_wait_for_claims_that_accept_live_copies(application
     assert all(volume.live_accepted for volume in application.manifest.volumes)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_beside_a_claim_that_accepts_live_copies_only_the_other_is_read_in_the_pause(
     application: Application,
 ) -> None:

@@ -14,7 +14,7 @@ from tests.integration.backup import primary_operator
 from tests.integration.backup.cluster import DATABASE, DEFINITION, BackupCluster
 from tests.support.patience import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 def primary(cluster: BackupCluster, namespace: str) -> str:

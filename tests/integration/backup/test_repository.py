@@ -85,7 +85,7 @@ def test_a_backup_that_is_killed_in_its_last_step_is_not_truncated(restic: Resti
     assert catalog.open_backup(restic, "latest").files == FILES
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_backups_that_are_truncated_or_lack_an_archive_are_neither_the_default_nor_counted(restic: Restic) -> None:
     good, truncated = save(restic, 1), manifest_of(3)
     restic.run("forget", save(restic, 2).images.snapshot)
@@ -97,7 +97,7 @@ def test_backups_that_are_truncated_or_lack_an_archive_are_neither_the_default_n
     assert [backup.status for backup in catalog.inventory(restic)[1]] == ["Complete", "Damaged", "Damaged"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_empty_replacement_of_a_lost_cluster_neither_prunes_nor_hides_its_backups(restic: Restic) -> None:
     lost, replacement = manifest_of(1), manifest_of(2)  # the first has no UID, like a backup of version 0.3.0
     with catalog.writing(restic, lost, "pvc.tar", PROGRESS) as writer:
@@ -110,7 +110,7 @@ def test_the_empty_replacement_of_a_lost_cluster_neither_prunes_nor_hides_its_ba
         catalog.open_backup(restic, "latest")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_backup_stays_readable_when_restic_changes_its_snapshot_ids(restic: Restic) -> None:
     save(restic, 1)
     restic.run("tag", "--add=offsite", "--host=prod")
@@ -133,7 +133,7 @@ def test_damage_stops_pruning(restic: Restic) -> None:
     assert is_readable(restic, old.id)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path) -> None:
     (disk := tmp_path / "disk").mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=3m", "tmpfs", disk], check=True)
@@ -165,7 +165,7 @@ def test_a_full_temporary_directory_is_not_blamed_on_the_repository(
         subprocess.run(["umount", disk], check=True)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_prune_says_when_a_full_repository_keeps_unused_data(restic: Restic, tmp_path: Path) -> None:
     (disk := tmp_path / "disk").mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=12m", "tmpfs", disk], check=True)
@@ -195,7 +195,7 @@ def shared_chunk(restic: Restic, manifest: catalog.Manifest) -> bytes:
     return b"".join(restic.run("cat", "blob", "--no-lock", chunk) for chunk in chunks[:3])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_interrupted_prune_can_be_repeated(restic: Restic, tmp_path: Path) -> None:
     save(restic, 1)
     newest = save(restic, 2)
@@ -219,7 +219,7 @@ def test_an_interrupted_prune_can_be_repeated(restic: Restic, tmp_path: Path) ->
     assert interrupt_each_step(prepare, sample=0, always=["kill at run restic #8"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_interrupted_restore_of_the_control_plane_can_be_repeated(restic: Restic, tmp_path: Path) -> None:
     save(restic, 1)
 
@@ -282,7 +282,7 @@ def check_as_the_member(repository: str) -> None:
     job._check_directory(Mock(data_dir="/usr", pki_dir="/usr"), Path(), Mock())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_backups_with_wrong_dates_keep_their_order(restic: Restic) -> None:
     ahead, right, behind = (save(restic, hours).id for hours in (50_000, 1, -50_000))
     assert [backup.id for backup in catalog.inventory(restic)[1]] == [ahead, right, behind]

@@ -40,7 +40,7 @@ def write_history(restic: Restic, cluster: str, rng: random.Random) -> None:
         write_file(Path(restic.repository), "secret", "snapshots", snapshot)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", range(2))
 def test_the_same_backups_stay_as_with_restic_forget(restic: Restic, seed: int) -> None:
     rng = random.Random(seed)

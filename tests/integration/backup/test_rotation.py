@@ -30,7 +30,7 @@ from tests.integration.backup.twovolumes import (
 )
 from tests.support.restic import create_repository, served
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 def verify(restic: Restic, backup_id: str, day: int) -> Verification:

@@ -173,7 +173,7 @@ async def test_generated_damage_costs_only_the_files_that_it_touches(
     assert not list(scratch.iterdir())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_one_bad_bit_costs_little_more_than_with_plain_restic(
     host: TransferHost, restic: Restic, tmp_path: Path
 ) -> None:
@@ -198,7 +198,7 @@ async def test_one_bad_bit_costs_little_more_than_with_plain_restic(
     assert plain_losses <= len(losses) <= plain_losses + (victim.end - victim.start) // PHOTO_BYTES + 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_damage_in_a_deleted_file_loses_nothing(host: TransferHost, restic: Restic) -> None:
     volume = Volume(host, restic, watched=True)
     for script in ("head -c 6000000 /dev/urandom >a; head -c 9000000 /dev/urandom >video; echo 1 >z", "rm video"):
@@ -210,7 +210,7 @@ async def test_damage_in_a_deleted_file_loses_nothing(host: TransferHost, restic
     assert await salvaged(volume) == ({".", "a", "z"}, [])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_rebuilt_index_leaves_the_other_pack_files_to_salvage(host: TransferHost, restic: Restic) -> None:
     volume = await with_photos(host, replace(restic, flags=(*restic.flags, "--pack-size=4")), 60)
     stored = pieces_of(volume, streams_of(volume)[0])
@@ -220,7 +220,7 @@ async def test_a_rebuilt_index_leaves_the_other_pack_files_to_salvage(host: Tran
     assert (await salvaged(volume))[0] == before[0] > {".", "log"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_deleted_layer_costs_only_its_files(host: TransferHost, restic: Restic) -> None:
     volume = await with_photos(host, restic, 2)
     restic.run("forget", streams_of(volume)[0].snapshot)
@@ -228,7 +228,7 @@ async def test_a_deleted_layer_costs_only_its_files(host: TransferHost, restic: 
     assert (restored, [loss.path for loss in losses]) == ({".", "log"}, ["photo0000", "photo0001"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_lost_list_of_pieces_costs_only_its_layer(host: TransferHost, restic: Restic) -> None:
     volume = await with_photos(host, restic, 2)
     tree = next(each["tree"] for each in restic.snapshots(layers.TAG) if each["id"] == streams_of(volume)[0].snapshot)
@@ -237,7 +237,7 @@ async def test_a_lost_list_of_pieces_costs_only_its_layer(host: TransferHost, re
     assert (await salvaged(volume))[0] == {".", "log"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("victim", [0, 1, -1], ids=["first step", "second step", "last step"])
 async def test_damage_in_a_step_costs_only_the_files_that_it_touches(
     host: TransferHost, restic: Restic, victim: int, monkeypatch: pytest.MonkeyPatch
@@ -263,7 +263,7 @@ async def test_damage_in_a_step_costs_only_the_files_that_it_touches(
     assert restored <= survivors if has_doubts else restored == survivors
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_without_its_index_a_copy_takes_nothing_from_older_layers(host: TransferHost, restic: Restic) -> None:
     volume = await with_photos(host, restic, 2)
     index = catalog.open_backup(restic, "latest").snapshots[f"{volume.name}.tar"]
@@ -273,7 +273,7 @@ async def test_without_its_index_a_copy_takes_nothing_from_older_layers(host: Tr
     assert "the index is damaged" in loss.reason
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_network_failure_is_no_loss(
     host: TransferHost, restic: Restic, tmp_path: Path, scratch: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -291,7 +291,7 @@ async def test_a_network_failure_is_no_loss(
     assert not list(scratch.iterdir())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_temporary_copy_is_private_and_needs_room(
     host: TransferHost, restic: Restic, scratch: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -327,7 +327,7 @@ async def test_damage_in_a_layer_shows_in_every_backup_that_needs_it(host: Trans
     assert steer_backup(restic, "list").stdout.splitlines()[1].split()[-1] == "<none>"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("kind", KINDS)
 async def test_a_schedule_marks_the_old_backups_whose_pack_file_is_damaged(
     host: TransferHost, restic: Restic, kind: str
@@ -338,7 +338,7 @@ async def test_a_schedule_marks_the_old_backups_whose_pack_file_is_damaged(
     assert statuses(restic) == ["Damaged", "Damaged", "Complete"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_pruning_keeps_a_damaged_backup_until_a_whole_one_replaces_it(host: TransferHost, restic: Restic) -> None:
     volume = await with_photos(host, restic)
     damage(pieces_of(volume, streams_of(volume)[0])[-1], FLIP)

@@ -35,7 +35,7 @@ async def scheduled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIte
         yield Scheduled(cluster)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_original(scheduled: Scheduled) -> None:
     def backups() -> list[str]:
         restic = Restic(str(scheduled.repository), flags=["--no-cache"])
@@ -75,7 +75,7 @@ async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_
     assert not scheduled.repository.exists()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_retention_is_applied(scheduled: Scheduled) -> None:
     await scheduled.set(retention={"monthly": 12}, time_zone="Asia/Kolkata")
     first = await scheduled.until(lambda status: status.runs == 1)
@@ -87,7 +87,7 @@ async def test_a_retention_is_applied(scheduled: Scheduled) -> None:
     assert {snapshot["time"][-6:] for snapshot in snapshots} == {"+05:30"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_backup_that_hangs_is_stopped_and_reported(scheduled: Scheduled) -> None:
     scheduled.replace_restic_command("backup", "sleep 3600")
     await scheduled.set(timeout_s=3)

@@ -21,7 +21,7 @@ from tests.integration.served import InProcessCluster
 from tests.support.patience import until
 from tests.support.restic import create_repository, write_lock
 
-pytestmark = [pytest.mark.suite("backup"), pytest.mark.needs("sshd")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("sshd")]
 
 MAX_STARTS = 19  # for a run without volumes that prunes one backup, and at midnight reads a turn of old data
 

@@ -32,7 +32,7 @@ def save(restic: Restic, cluster: Cluster, number: int, *, is_finished: bool = T
     return manifest.id
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_prune_deletes_no_snapshot_of_another_cluster(restic: Restic) -> None:
     for position, cluster in enumerate(OTHERS):
         for number in range(3):
@@ -49,7 +49,7 @@ def test_a_prune_deletes_no_snapshot_of_another_cluster(restic: Restic) -> None:
     assert "--of-cluster: prod/second, staging/first" in restic.inform.call_args_list[0].args[0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_claim_keeps_the_backup_that_it_needs_also_of_another_cluster(restic: Restic) -> None:
     *needed, unneeded, _ = (save(restic, OWN, number) for number in range(4))
     pending = {"spec": {"volumeName": "pv"}, "status": {"phase": "Pending"}}

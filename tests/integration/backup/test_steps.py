@@ -66,7 +66,7 @@ async def test_a_library_stays_incremental_after_a_reboot(
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_copy_is_that_of_the_last_step_whatever_changes_between_steps(
     host: TransferHost, restic: Restic, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -95,7 +95,7 @@ async def test_the_copy_is_that_of_the_last_step_whatever_changes_between_steps(
     ("obstacle", "warning"),
     [("a large file", "too large or too new"), ("too many steps", "the limit is 1"), ("an older agent", "")],
 )
-@pytest.mark.slow
+@pytest.mark.release
 async def test_without_steps_the_volume_is_sent_once_as_a_live_copy(
     host: TransferHost, restic: Restic, obstacle: str, warning: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -113,7 +113,7 @@ async def test_without_steps_the_volume_is_sent_once_as_a_live_copy(
     assert warning in warnings(volume) if warning else not warnings(volume)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_steps_end_when_the_files_keep_changing(
     host: TransferHost, restic: Restic, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -130,7 +130,7 @@ async def test_steps_end_when_the_files_keep_changing(
     assert "too many files have changed" in warnings(volume)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_steps_displace_the_smallest_layers_at_the_limit(
     host: TransferHost, restic: Restic, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -148,7 +148,7 @@ async def test_steps_displace_the_smallest_layers_at_the_limit(
     await volume.assert_restores(last)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_backup_that_is_killed_in_a_step_leaves_no_copy_on_the_node(
     host: TransferHost, restic: Restic, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -165,7 +165,7 @@ async def test_a_backup_that_is_killed_in_a_step_leaves_no_copy_on_the_node(
     await volume.assert_restores(await volume.back_up_and_record())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_prune_frees_the_steps_of_deleted_files(
     host: TransferHost, restic: Restic, monkeypatch: pytest.MonkeyPatch
 ) -> None:

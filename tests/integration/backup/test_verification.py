@@ -45,7 +45,7 @@ def test_a_damaged_archive_is_remembered_until_it_passes_again(restic: Restic) -
     assert state(restic) == ("Complete", {"orders": "Consistent", "users": "Consistent"})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_recorded_damage_adds_up(restic: Restic) -> None:
     backup_id = save(restic, 1)
     damagerecords.record(restic, [DamagedError(backup_id, "orders.tar", "")])
@@ -53,7 +53,7 @@ def test_recorded_damage_adds_up(restic: Restic) -> None:
     assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_earlier_versions_record_stands_for_all_archives_until_a_verification(restic: Restic) -> None:
     backup_id = save(restic, 1)
     restic.run("tag", "--tag=status=Complete", "--remove=status=Complete", "--add=status=Damaged")
@@ -63,7 +63,7 @@ def test_an_earlier_versions_record_stands_for_all_archives_until_a_verification
     assert state(restic)[0] == "Complete"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_damaged_manifest_makes_every_copy_damaged(restic: Restic) -> None:
     save(restic, 1)
     packs = sorted(Path(restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_mtime_ns)
@@ -72,7 +72,7 @@ def test_a_damaged_manifest_makes_every_copy_damaged(restic: Restic) -> None:
     assert state(restic) == ("Damaged", {"orders": "Damaged", "users": "Damaged"})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("was_damaged", [False, True])
 def test_a_network_failure_changes_no_record(
     restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, was_damaged: bool
@@ -92,7 +92,7 @@ def test_a_network_failure_changes_no_record(
     assert state(restic) == before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch: pytest.MonkeyPatch) -> None:
     backup_id = save(restic, 1)
     monkeypatch.setattr("steersman_storage.backup.repository.restic.LOCK_WAIT_S", 0)
@@ -102,7 +102,7 @@ def test_damage_that_cannot_be_recorded_is_reported(restic: Restic, monkeypatch:
     assert "could not be marked as damaged" in restic.warn.call_args.args[0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_new_backup_that_inherits_a_deleted_pack_fails_until_the_index_is_repaired(restic: Restic) -> None:
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
@@ -114,7 +114,7 @@ def test_a_new_backup_that_inherits_a_deleted_pack_fails_until_the_index_is_repa
     assert read(restic, third, "orders") == read(restic, first, "orders") == rows("orders")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(restic: Restic) -> None:
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
@@ -131,7 +131,7 @@ def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(resti
     assert read(restic, second, "orders") == rows("orders", 1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_corrupt_index_names_its_repair_and_marks_no_backup(restic: Restic) -> None:
     backup_id = save(restic, 1)
     index = next(Path(restic.repository).glob("index/*"))
@@ -143,7 +143,7 @@ def test_a_corrupt_index_names_its_repair_and_marks_no_backup(restic: Restic) ->
     assert state(restic) == ("Complete", {"orders": "Consistent", "users": "Consistent"})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_new_backup_that_inherits_known_corrupt_data_fails(restic: Restic) -> None:
     first = save(restic, 1)
     corrupt(pack_of_orders(restic))

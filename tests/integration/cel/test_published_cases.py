@@ -19,7 +19,7 @@ import pytest
 
 from tests.integration.cel import kubernetes_cases, spec_cases
 
-pytestmark = [pytest.mark.suite("cel"), pytest.mark.needs("cel-cases")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("cel-cases")]
 
 RUNNERS = {
     "cel-spec": spec_cases.outcomes,

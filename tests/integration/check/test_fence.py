@@ -6,14 +6,15 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 from tests.support.patience import wait_until
 
 CHECK = """
 import os
-from tests.check.scheduling import Step, run_steps
+import sys
+from tests.check.running import Kind, Step, run
 os.chdir("{folder}")
-run_steps([Step("sample", (), targets=("test_sample.py",), servers=True)], 0.0, print)
+run([Step("sample", [sys.executable, "test_sample.py"], Kind.SERVERS)])
 """
 
 

@@ -4,7 +4,7 @@ import subprocess
 import sys
 import textwrap
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 
 def sent_by(job: str) -> str:

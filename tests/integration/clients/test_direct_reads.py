@@ -83,7 +83,7 @@ def finishes_in_another_thread(call):
     return finished.wait(PATIENCE_S)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited", "ignore::pytest.PytestUnraisableExceptionWarning")
 @pytest.mark.parametrize(
     "read",
@@ -107,7 +107,7 @@ def test_the_client_works_after_ctrl_c_at_any_step(monkeypatch, read):
         member.server.stop(0).wait()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited", "ignore::pytest.PytestUnraisableExceptionWarning")
 def test_the_shared_loop_works_after_ctrl_c_at_any_step_of_an_async_caller():
     thread = LoopThread()

@@ -130,7 +130,7 @@ class Operator:
             sys.stderr.write(self.log.read_text())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_operator_creates_updates_resumes_and_lets_go(cluster: InProcessCluster, tmp_path: Path) -> None:
     rest = cluster.rest()
     await rest.until("/api/v1/namespaces/default", lambda answer: answer.status == 200)

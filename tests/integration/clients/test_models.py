@@ -35,7 +35,7 @@ async def pod(client):
     return await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": POD})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore::UserWarning")  # the server's, such as for deprecated kinds
 async def test_every_kind_survives_a_round_trip(client, pod):
     examples = {key: example_of(*key) for key in EXAMPLES}
@@ -51,7 +51,7 @@ async def test_every_kind_survives_a_round_trip(client, pod):
         await client.delete(f"{version}/{kind}", name)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_kinds_without_a_conformance_example_survive_a_round_trip(client):
     now, service = datetime.now(UTC), {"group": "", "kind": "Service", "name": "web"}
     listeners = [{"name": "http", "port": 80, "protocol": "HTTP"}]

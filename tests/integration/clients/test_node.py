@@ -73,7 +73,7 @@ async def run_client(cluster, rest, namespace, tmp_path):
     return run
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_it_pages_through_7_mb_and_resumes_its_watch(run_client, cluster, rest, namespace):
     path, relay = f"/api/v1/namespaces/{namespace}/configmaps", Relay(rest.port)
     names = [f"big-{number:02}" for number in range(25)]

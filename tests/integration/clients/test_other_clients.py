@@ -128,7 +128,7 @@ async def test_lightkube(config: Path, namespace: str) -> None:
     await beside(work)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_kubernetes_asyncio(config: Path, namespace: str) -> None:
     import kubernetes_asyncio  # takes seconds, which only one process should spend
 

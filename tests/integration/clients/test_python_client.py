@@ -141,7 +141,7 @@ async def test_objects_are_created_patched_in_every_way_and_deleted(api: client.
     await beside(work)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_lists_are_paged_and_watches_resume_and_tell_what_is_forgotten(
     api: client.ApiClient, cluster: InProcessCluster, namespace: str
 ) -> None:
@@ -196,7 +196,7 @@ async def test_lists_are_paged_and_watches_resume_and_tell_what_is_forgotten(
     await beside(forgotten)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_dynamic_client_finds_kinds_and_speaks_of_custom_ones(api: client.ApiClient, namespace: str) -> None:
     def work() -> None:
         extensions = client.ApiextensionsV1Api(api)

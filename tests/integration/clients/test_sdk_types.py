@@ -8,7 +8,7 @@ import pytest
 from tests.support.manual import ROOT, blocks
 from tests.support.sdkexamples import EXAMPLES, example_under
 
-pytestmark = pytest.mark.suite("clients")
+pytestmark = pytest.mark.release
 
 # An unused `type: ignore` is an error, so each one asserts that mypy finds the mistake.
 INFERENCE = """

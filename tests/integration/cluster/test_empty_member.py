@@ -14,7 +14,7 @@ from tests.support.imports import UNWANTED
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 MEMBER = """
 import atexit, sys, steersman_control.main

@@ -16,7 +16,7 @@ from steersman_control.ca.files import PkiFolder
 from steersman_node.controlplane.credentials import new_key
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 NAMES = ("control-1", "control-2", "control-3")
 FLAGS = ("--follower-sessions-from", "0", "--node-lease", "60s")

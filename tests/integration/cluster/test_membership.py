@@ -86,7 +86,7 @@ async def replace(world, old: str, new: str, *ask: str) -> None:
     shutil.rmtree(world.member(old).data)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_replacing_all_three_members_under_load_loses_nothing(world):
     old, new = ("a1", "a2", "a3"), ("b1", "b2", "b3")
     await world.begin(*old)
@@ -111,7 +111,7 @@ async def test_replacing_all_three_members_under_load_loses_nothing(world):
             assert (members.voters, members.well) == (3, 3)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_change_that_would_cost_the_majority_is_refused_with_numbers(world):
     await world.begin("a1", "a2", "a3")
     leader = await world.led("a1", "a2", "a3")
@@ -138,7 +138,7 @@ async def test_a_change_that_would_cost_the_majority_is_refused_with_numbers(wor
         await client.create(config_map("after"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_member_joins_when_it_was_added_and_needs_nobody_to_come_back(world):
     await world.begin("a1")
     world.config("a1")
@@ -157,7 +157,7 @@ async def test_a_member_joins_when_it_was_added_and_needs_nobody_to_come_back(wo
     await world.led("a1", "a2")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_voter_with_an_empty_folder_is_turned_away(world):
     await world.begin("a1", "a2", "a3")
     leader = await world.led("a1", "a2", "a3")

@@ -86,7 +86,7 @@ async def test_a_snapshot_is_saved_checked_and_begins_another_cluster(world):
         assert (await client.cluster_status()).cluster_id != status.cluster_id
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_lost_majority_is_survived_and_stays_lost(world):
     await world.begin(*NAMES)
     leader = await world.led(*NAMES)
@@ -158,7 +158,7 @@ async def test_a_lost_majority_is_survived_and_stays_lost(world):
         assert await names_of(client) == {"one", "two", "three", "four"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_guide_to_recovery_says_who_is_left(world):
     await world.begin(*NAMES)
     leader = await world.led(*NAMES)

@@ -35,7 +35,7 @@ def hang_while_exists(marker: Path) -> None:
     os.write = hanging(os.write, lambda descriptor: descriptor == 2)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_hung_leader_hands_over_and_keeps_serving_its_clients(world: MemberProcesses) -> None:
     for name in NAMES:
         prepare = partial(hang_while_exists, world.folder / f"{name}.hung")

@@ -86,7 +86,7 @@ async def test_defaults_are_filled_in_for_requests_and_from_storage(api: Api) ->
     await drop(api, made)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_published_schema_follows_the_definition(api: Api) -> None:
     schema = {"type": "object", "properties": {"spec": {"type": "object", "description": "Specification of it"}}}
     versions = [version("v2", schema), version("v3", schema, storage=False)]
@@ -121,7 +121,7 @@ async def test_the_published_schema_follows_the_definition(api: Api) -> None:
     await until(api, "/openapi/v2", shows("v2", there=False))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_what_is_preserved_unknown_is_published_as_such(api: Api) -> None:
     inner = {"type": "object", "properties": {"spec": {**OPEN, "description": "open"}}}
     for schema in (OPEN, inner):

@@ -142,7 +142,7 @@ async def test_an_owner_given_twice_is_kept_once(api: Api, namespace: str) -> No
     await drop(api, open_kind)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_any_number_of_patches_at_once_succeed(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/secrets"
     await api.post(path, {"metadata": {"name": "s"}})

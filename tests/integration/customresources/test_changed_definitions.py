@@ -102,7 +102,7 @@ async def test_a_watch_ends_and_cannot_be_resumed(things: Things, api: Rest) -> 
     await check_watch_ends_and_expires(things, api)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_watch_ends_on_every_member(tmp_path: Path) -> None:
     async with InProcessCluster(tmp_path, 3) as cluster:
         for number in range(3):

@@ -149,7 +149,7 @@ async def test_stored_version_can_be_updated_while_the_conversion_webhook_fails(
     assert patched.json["metadata"]["managedFields"] == created["metadata"]["managedFields"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_kubectl_sees_custom_kinds_as_its_own(cluster: Any, api: Any, tmp_path: Path) -> None:
     import asyncio
     import shutil

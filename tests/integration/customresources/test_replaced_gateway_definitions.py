@@ -54,7 +54,7 @@ async def test_a_status_leaves_out_the_fields_that_the_definition_lacks(api: Res
     await api.until(f"{GATEWAYS}/older", is_accepted)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_refused_status_is_reported_and_written_later(api: Rest) -> None:
     rule = {"rule": "!has(self.listeners)", "message": "no listeners here"}
     await install(api, "gateways", lambda fields: fields["status"].update({"x-kubernetes-validations": [rule]}))
@@ -64,7 +64,7 @@ async def test_a_refused_status_is_reported_and_written_later(api: Rest) -> None
     await api.until(f"{GATEWAYS}/refused", is_accepted)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_why_names_a_refused_status_until_it_is_written(api: Rest, cluster: InProcessCluster) -> None:
     def refuse(fields: Document) -> None:
         rule = {"rule": "!has(self.listeners)", "message": "not now"}

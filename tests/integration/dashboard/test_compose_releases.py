@@ -12,7 +12,7 @@ from steersman_common.pods.compose import COMPOSE_PROJECT
 from steersman_common.pods.composereleases import Release, State
 from tests.integration.dashboard.shop import Shop, go
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 PROJECT = "my_blog"  # its objects have other names
 

@@ -17,7 +17,7 @@ from tests.integration.dashboard.judge import happened, promised, state_of
 from tests.integration.dashboard.shop import CONFIGURE, DEPLOY, SETTINGS, WEB, Shop, button, go
 from tests.support.patience import wait_until
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 CHANGED = "Nothing was done"
 NODE = "object/core/v1/nodes/-/node-1"

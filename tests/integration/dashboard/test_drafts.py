@@ -10,7 +10,7 @@ from playwright.sync_api import Page
 from tests.integration.dashboard.shop import CONFIGURE, DEPLOY, SETTINGS, WEB, Shop, button, go, link
 from tests.support.testclusters import definition, named
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 
 def edit(page: Page, address: str, old: str, new: str) -> None:

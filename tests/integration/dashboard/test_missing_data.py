@@ -14,7 +14,7 @@ from steersman.clock import SystemClock, rfc3339_micro
 from tests.integration.dashboard.shop import CONFIGURE, DEPLOY, WEB, Shop, button, go, link
 from tests.support.testclusters import definition, named
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 
 def time_from_now(days: int = 0) -> str:

@@ -9,7 +9,7 @@ from tests.integration.dashboard.shop import Shop, button, go
 from tests.support.patience import PATIENCE_S
 from tests.support.testclusters import named
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 TIMEOUT_MS = PATIENCE_S * 1000
 

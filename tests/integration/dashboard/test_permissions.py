@@ -14,7 +14,7 @@ from tests.support.browser import steer_ui
 from tests.support.patience import PATIENCE_S
 from tests.support.testclusters import named
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 TIMEOUT_MS = PATIENCE_S * 1000
 

@@ -70,7 +70,7 @@ def user(config, folder, ca, clock=CLOCK):
     return replace(config, certificate=folder / "bob.crt", key=folder / "bob.key")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_client_alone_checks_the_cluster_and_exits_by_what_it_finds(config, tmp_path):
     path = tmp_path / "config.yaml"
 

@@ -58,7 +58,7 @@ def test_a_machine_on_which_labs_work_has_no_errors_with_or_without_root():
         assert {"kernel", "cgroups", "runtime", "disk"} <= {finding["check"] for finding in report["findings"]}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_missing_and_disabled_kernel_modules():
     config = "".join(f"CONFIG_{feature.option}={'m' if feature.module else 'y'}\\n" for feature in FEATURES)
     modules = "".join(f"kernel/net/{feature.module}.ko.xz:\\n" for feature in FEATURES if feature.module)
@@ -79,7 +79,7 @@ def test_missing_and_disabled_kernel_modules():
     assert "overlay is disabled in /etc/modprobe.d/hardening.conf" in blocked[0]["message"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_fix_for_a_raspberry_pi_edits_the_line_that_the_firmware_reads():
     before, after, first_line = run(r"""
         mount -t tmpfs none /sys/fs/cgroup; echo cpuset cpu io pids >/sys/fs/cgroup/cgroup.controllers
@@ -93,7 +93,7 @@ def test_the_fix_for_a_raspberry_pi_edits_the_line_that_the_firmware_reads():
     assert after[0]["fix"] == "sudo reboot"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_unprivileged_container():
     (findings,) = run(f"""
         for tree in /sys/fs/cgroup /sys/fs/cgroup/cpu; do ! mountpoint -q $tree/ || mount -o remount,bind,ro $tree/; done
@@ -102,7 +102,7 @@ def test_an_unprivileged_container():
     assert outcome(findings) == [("system", "error"), ("cgroups", "error")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_file_system_that_the_kernel_refuses_below_an_overlay_and_a_full_disk():
     small, nested = run("""
         mount -t tmpfs -o size=50m none /mnt; check filesystem disk
@@ -115,7 +115,7 @@ def test_a_file_system_that_the_kernel_refuses_below_an_overlay_and_a_full_disk(
     assert outcome(nested) == [("filesystem", "error")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_inotify_instances_are_counted():
     script = """
         echo 40 >/run/limit; mount --bind /run/limit /proc/sys/fs/inotify/max_user_instances
@@ -128,7 +128,7 @@ os.execv(sys.executable, [sys.executable, *sys.argv[1:]])' $inside inotify
     assert "uses 12 of 40" in findings[0]["message"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_systemd_resolved_that_is_not_running():
     dangling, silent, listening = run("""
         ln -s /run/systemd/resolve/stub-resolv.conf /mnt/resolv.conf; check resolver
@@ -141,7 +141,7 @@ subprocess.run([sys.executable, *sys.argv[1:]])' $inside resolver
     assert dangling[0]["fix"] == silent[0]["fix"] == "sudo systemctl enable --now systemd-resolved"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("nameservers", "status", "text"),
     [
@@ -162,7 +162,7 @@ subprocess.run([sys.executable, *sys.argv[1:]])' $inside nameservers
     assert (finding["status"], text in finding["message"]) == (status, True), finding
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_vpn_route_in_its_own_table():
     clear, overlapping = run("""
         ip link add vpn0 up type veth peer name peer0; ip link set peer0 up; ip address add 192.0.2.2/24 dev vpn0
@@ -175,7 +175,7 @@ def test_a_vpn_route_in_its_own_table():
     assert "10.96.0.0/12 on vpn0" in overlapping[0]["message"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_stopped_agent_whose_port_is_taken():
     script = """
         mkdir -p /etc/systemd/system
@@ -190,7 +190,7 @@ subprocess.run([sys.executable, *sys.argv[1:]])' $inside servers
     assert messages["ports"].startswith("steer-node needs TCP port 10248, which python")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_stopped_lab_and_a_deleted_one():
     stopped, deleted = run(f"""
         mount -t tmpfs none /var/lib; export STEERSMAN_CONFIG=/run/config.yaml
@@ -203,7 +203,7 @@ lab = topology.Topology("napping"); lab.directory.mkdir(parents=True); cluster.s
     assert [finding["fix"] for finding in deleted["findings"]] == ["steer lab up --name napping"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_firewalls_that_deny_by_default_are_named_and_left_as_they_are():
     script = """
         mkdir -p /etc/systemd/system

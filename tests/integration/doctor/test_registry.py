@@ -9,7 +9,7 @@ import pytest
 
 from tests.world import World, names
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="needs namespaces")]
+pytestmark = [pytest.mark.release, pytest.mark.skipif(os.geteuid() != 0, reason="needs namespaces")]
 
 
 @pytest.fixture(scope="module")

@@ -68,7 +68,7 @@ class Shop(grpc.GenericRpcHandler):
         return grpc.stream_stream_rpc_method_handler(each)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_calls_of_grpc_go_by_service_method_and_header(node: Node) -> None:
     async with AsyncExitStack() as stack:
         for name in ("web", "other"):
@@ -165,7 +165,7 @@ async def test_udp_clients_are_divided_by_weight_and_stay_with_their_backend(nod
     assert 20 < counts[b"web"] < 105, "60 are expected, with a standard deviation of 7"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_udp_client_is_answered_after_envoy_is_replaced(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     async def ask() -> bytes:
         client.send(b"hello")

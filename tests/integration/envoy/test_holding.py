@@ -18,7 +18,7 @@ from tests.support.ports import free_ports
 from tests.unit.control.ingress.asking import ingress, rule
 from tests.unit.control.ingress.gateway.world import HTTP, Translated, gateway
 
-slow = pytest.mark.slow
+slow = pytest.mark.release
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.heldroutes import held, site_on
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_probe_for_a_challenge_does_not_wait_for_a_pod(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(orders, "PROBE_TIMEOUT_S", 1.0)
     challenge = orders.Challenge("site.example", "/.well-known/acme-challenge/token", "proof")

@@ -18,7 +18,7 @@ from tests.unit.control.ingress.asking import ingress, rule
 UPLOADS = 30  # more than Envoy's default window for a connection has room for
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_waiting_uploads_leave_room_for_another_route(node: Node, session: aiohttp.ClientSession) -> None:
     node.service("fine", await node.backend(echo))
     await Site(node, session).serve(

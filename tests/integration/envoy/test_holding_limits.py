@@ -23,7 +23,7 @@ from tests.integration.envoy.heldroutes import Site, digest, held, site_on
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import ingress, rule
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture

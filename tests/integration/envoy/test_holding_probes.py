@@ -21,7 +21,7 @@ from tests.integration.envoy.heldroutes import SITE, Site, digest, held, site_on
 from tests.support.patience import until
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_envoy_answers_like_nginx() -> None:
     command = [sys.executable, "-m", "tests.peers.nginx.compare", "default", "forwarded"]
     result = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -11,7 +11,7 @@ from tests.integration.envoy.annotations import ENABLING, supported
 from tests.integration.envoy.conftest import Node, echo
 from tests.unit.control.ingress.asking import ingress, rule
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 LINE_BREAKS = ("a\r\nX-Extra: 1", "/a\nX-Extra: 1", "http://a.test/\r\nX-Extra: 1", "a,b\rX-Extra: 1", "a\x00X-Extra")
 NUMBERS = (

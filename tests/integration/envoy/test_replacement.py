@@ -92,7 +92,7 @@ async def until_replaced(node: Node, old: int) -> None:
     await until(lambda: pids(node) == {node.proxy.process.pid}, "the other Envoys have stopped")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_envoy_with_another_bootstrap_is_replaced(serving: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     old = serving.proxy.process.pid
     async with no_request_fails(serving):
@@ -138,7 +138,7 @@ async def test_an_envoy_that_cannot_start_leaves_the_old_one_serving(serving: No
     assert "the new Envoy exited" in message
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_envoy_that_rejects_a_listener_leaves_the_old_one_serving(
     serving: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -157,7 +157,7 @@ async def test_an_envoy_that_rejects_a_listener_leaves_the_old_one_serving(
     assert "rejected tcp-" in message
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("step", ["make_current", "_close_listeners"])
 async def test_the_next_agent_finishes_an_interrupted_replacement(
     serving: Node, monkeypatch: pytest.MonkeyPatch, step: str
@@ -179,7 +179,7 @@ async def test_the_next_agent_finishes_an_interrupted_replacement(
         await until_replaced(serving, old)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_websocket_stays_open_until_the_time_is_up(
     serving: Node, session: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -211,7 +211,7 @@ def listens(pid: int) -> bool:
     return f"pid={pid}," in listing
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_route_that_envoy_rejects_does_not_prevent_the_replacement(
     serving: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -169,7 +169,7 @@ async def test_own_request_that_the_proxy_refuses_hides_no_visitor(node, session
     assert await counts(node) == {"default/ingress/shop": 2}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_restarts_add_no_requests_and_lose_no_new_ones(node, session) -> None:
     node.service("web", await node.backend(echo))
     node.serve(READY, SHOP)

@@ -25,7 +25,7 @@ from tests.support.ports import free_ports
 from tests.unit.control.ingress.asking import ingress, rule
 from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Translated, gateway, route
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 METRIC = "steersman_ingress_requests_per_second"
 EXTERNAL_RATE = f"{EXTERNAL}/namespaces/default/{METRIC}?labelSelector=ingress%3Dshop.v2"
 INGRESS_RATE = f"{CUSTOM}/namespaces/default/ingresses.networking.k8s.io/shop.v2/{METRIC}"

@@ -124,7 +124,7 @@ async def test_recreated_ingress_has_no_rate_from_before(agent, node, session) -
     assert [await agent.rate() for _ in range(2)] == [None, 0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_restarted_envoy_gives_no_rate_for_one_interval(agent, node, session) -> None:
     await agent.sample()
     await send(session, node, "shop.example", 1)
@@ -196,7 +196,7 @@ async def test_websocket_stays_open_when_its_backend_gets_other_settings(agent, 
     await agent.until_open({})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_websocket_of_a_replaced_envoy_is_open(agent, node, session, monkeypatch) -> None:
     old = node.proxy.process.pid
     async with session.ws_connect(node.url("/socket"), headers=HOST):

@@ -23,7 +23,7 @@ def files_of(pid: int) -> Path:
     return Path(f"/proc/{pid}/root")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_envoy_without_a_sandbox_is_reported(
     node: Node, session: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -122,7 +122,7 @@ def test_owner_references_need_permissions(plane, admin):
         assert "a resource you can't delete" in orphaning.json()["message"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_without_a_mode_every_user_is_allowed_in_an_ipv6_cluster(assets, tmp_path):
     plane = ControlPlane(assets, tmp_path, {"authorization-mode": None, "service-cluster-ip-range": "fd00:1::/112"})
     with plane.running(), plane.client("alice") as alice, plane.client() as anonymous:

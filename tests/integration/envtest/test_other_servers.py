@@ -16,7 +16,7 @@ from steersman_control.ca.service_account_keys import ServiceAccountKeys
 from tests.support.envtest import ControlPlane, create
 from tests.support.patience import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 KEYS = ServiceAccountKeys(rsa.generate_private_key(65537, 2048))
 

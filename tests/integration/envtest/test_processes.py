@@ -12,7 +12,7 @@ import pytest
 from tests.support.envtest import ControlPlane, create, names
 from tests.support.patience import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 CORE = "/api/v1/namespaces/default"
 # Like a Go test: it starts a program in a process group of its own, and discards the output.

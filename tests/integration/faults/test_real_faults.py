@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 SECONDS = 12  # a few faults; `python -m tests.integration.faults.run --minutes N` goes on for longer
 

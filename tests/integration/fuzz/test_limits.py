@@ -171,7 +171,7 @@ def _run_with_faults(*arguments: Any) -> None:
     processes._run(*arguments)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_objects_that_kill_or_stall_the_member_are_set_aside_and_can_be_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

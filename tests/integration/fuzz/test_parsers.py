@@ -52,7 +52,7 @@ def test_text(name: str, data: st.DataObject) -> None:
     within_budget(parsers.OF_TEXT[name], data.draw(texts(name)))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @seeded
 @given(
     start=st.sampled_from(["[[1]]", "[1.0]", "['ab']", "[self]", "lists.range(50)", "[{'a': 'b'}]"]),

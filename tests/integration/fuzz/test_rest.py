@@ -240,7 +240,7 @@ def check_request(member: Any, method: str, path: str, body: bytes | None, heade
         assert (document["code"], bool(document["message"])) == (status, True), (request, document)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @settings(
     max_examples=max(REQUESTS // GROUP, 1),
     deadline=None,

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 
 def modification_times(directory: Path) -> dict[Path, int]:
     return {file: file.stat().st_mtime_ns for file in directory.rglob("*") if file.is_file()}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_build_rewrites_only_the_files_that_change(tmp_path):
     generate_sdk = runpy.run_path(str(ROOT / "sdk/generate.py"))["generate_sdk"]
     shutil.copy(ROOT / "sdk/generate_models.py", tmp_path)

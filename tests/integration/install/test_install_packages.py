@@ -128,7 +128,7 @@ def test_a_protected_package_is_not_upgraded(machine: Machine, package: str) -> 
     assert (result.returncode, machine.packages) == (1, {f"{package} 1 installed"})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("flags", "typed", "upgraded"),
     [((), b"n\n", False), ((), b"\x04", False), ((), b"\n", True), (("--yes",), b"n\n", True)],
@@ -146,7 +146,7 @@ def test_a_terminal_is_asked_before_an_upgrade(machine: Machine, flags, typed, u
     assert (result.returncode, machine.packages) == expected
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_declining_an_upgrade_skips_only_the_optional_package(machine: Machine) -> None:
     needs_upgrade(machine, "login")
     machine.offer("runc")
@@ -155,7 +155,7 @@ def test_declining_an_upgrade_skips_only_the_optional_package(machine: Machine) 
     assert (result.returncode, machine.packages) == (0, {"login 1 installed", "runc 1 installed"})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_outdated_package_lists_are_refreshed_after_a_declined_upgrade(machine: Machine) -> None:
     needs_upgrade(machine, "login")
     withdrawn = machine.offer("runc")
@@ -168,7 +168,7 @@ def test_outdated_package_lists_are_refreshed_after_a_declined_upgrade(machine: 
     assert (result.returncode, machine.packages) == (0, {"login 1 installed", "runc 2 installed"}), result.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_plan_that_changes_during_the_question_is_checked_again(machine: Machine) -> None:
     needs_upgrade(machine, "login")
     machine.has("docker-ce")
@@ -183,7 +183,7 @@ def test_a_plan_that_changes_during_the_question_is_checked_again(machine: Machi
     assert machine.packages == {"login 1 installed", "docker-ce 1 installed"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("locked", ["var/lib/apt/lists", "var/cache/apt/archives"])
 def test_locked_package_lists_and_downloads_are_waited_for(machine: Machine, locked: str) -> None:
     machine.offer("runc")
@@ -196,7 +196,7 @@ def test_locked_package_lists_and_downloads_are_waited_for(machine: Machine, loc
     assert machine.packages == {"runc 1 installed"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("step", ["download", "install"])
 @pytest.mark.parametrize("locked", ["var/lib/apt/lists", "var/cache/apt/archives"])
 def test_the_update_before_a_reboot_waits_for_apts_locks(machine: Machine, step: str, locked: str) -> None:
@@ -220,7 +220,7 @@ def test_the_update_before_a_reboot_fails_without_the_package_lists(machine: Mac
     assert "Failed to fetch" in result.stdout + result.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_upgrade_keeps_an_edited_configuration_file(machine: Machine) -> None:
     for version in "12":
         source = machine.root.parent / f"login_{version}"
@@ -233,7 +233,7 @@ def test_an_upgrade_keeps_an_edited_configuration_file(machine: Machine) -> None
     assert (machine.root / "login.defs").read_text() == "edited"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_optional_packages_that_conflict_or_do_not_exist_are_skipped(machine: Machine) -> None:
     machine.has("podman-crun")
     machine.offer("crun", Conflicts="podman-crun")

@@ -18,7 +18,7 @@ STDLIB = Path(sysconfig.get_path("stdlib"))
 NATIVE = packing.Platform.native()
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.release,
     pytest.mark.skipif(sys.base_prefix != "/usr", reason="a partial copy of this Python may not run"),
 ]
 

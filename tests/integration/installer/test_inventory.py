@@ -64,7 +64,7 @@ def derived(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
     return yaml.safe_load((directory / "derived").read_text())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_ipv6_addresses_get_brackets(derived: dict[str, Any]) -> None:
     assert derived["members"] == ["192.0.2.1:7443", "[2001:db8::1]:7443", "[2001:db8::2]:7443"]
     assert derived["initial_cluster"] == "ipv4=192.0.2.1:7444,ipv6=[2001:db8::1]:7444,both=[2001:db8::2]:7444"
@@ -109,7 +109,7 @@ def first_play(directory: Path, playbook: str, variables: str) -> subprocess.Com
     )
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     "playbook", sorted(path.name for path in ANSIBLE.glob("*.yml") if "inventory" not in path.name)
 )
@@ -131,7 +131,7 @@ def test_every_playbook_first_names_unknown_variables_and_invalid_values(tmp_pat
     assert [message for message in mistakes.values() if message not in output] == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_valid_values_pass(tmp_path: Path) -> None:
     variables = """
         steersman_open_firewall=no
@@ -148,7 +148,7 @@ def test_valid_values_pass(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_only_the_host_at_virtualboxs_nat_address_is_told_to_use_another(tmp_path: Path) -> None:
     hosts = {"nat": {"steersman_address": "10.0.2.15"}, "private": {"steersman_address": "192.168.56.11"}}
     groups = {"control": {"hosts": {"nat": None}}, "nodes": {"hosts": hosts}}
@@ -176,21 +176,21 @@ def test_only_the_host_at_virtualboxs_nat_address_is_told_to_use_another(tmp_pat
     assert "other hosts cannot reach 192.168.56.11" not in output
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_value_may_use_a_variable_that_only_the_control_hosts_have(tmp_path: Path) -> None:
     variables = 'steersman_client_address={{ public }}\nsteersman_tls_sans=["{{ public }}"]\n'
     done = first_play(tmp_path, "restore.yml", variables + "[control:vars]\npublic=api.example.com")
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_value_that_is_undefined_on_a_control_host_is_named(tmp_path: Path) -> None:
     done = first_play(tmp_path, "site.yml", 'steersman_tls_sans=["{{ public }}"]')
     assert done.returncode == 2
     assert "steersman_tls_sans cannot be evaluated" in " ".join(done.stdout.split())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_blank_repository_and_the_text_false_ask_the_monitoring_role_for_nothing(tmp_path: Path) -> None:
     names = ("Add Grafana's package repository", "Create or replace Prometheus' client certificate")
     role = yaml.safe_load((ANSIBLE / "roles/monitoring/tasks/main.yml").read_text())

@@ -134,7 +134,7 @@ def test_a_recovery_is_refused_only_if_more_than_half_of_the_voters_have_survive
         quorum.choose(status("a", "abc"), others)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_learner_recovers_alone_and_other_learners_are_dropped(machine: RecoveringMachine) -> None:
     machine.steer(INIT)
     machine.write_log("old", frozenset([NAME, "third"]))
@@ -143,7 +143,7 @@ def test_a_learner_recovers_alone_and_other_learners_are_dropped(machine: Recove
     assert (log.voters, list(log.membership.addresses)) == ([NAME], [NAME])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_repeated_restore_continues_with_its_own_backup(machine: RecoveringMachine) -> None:
     machine.back_up("1")
     machine.steer(RESTORE, interrupt="kill at volumes #1")
@@ -169,7 +169,7 @@ def test_a_restore_replaces_no_log_and_no_keys(machine: RecoveringMachine) -> No
     assert [key.id for key in pki.keys()] == [new.id, old.id]  # noqa: SIM118
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_backup_without_flags_is_restored_only_with_its_address_ranges(machine: RecoveringMachine) -> None:
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "spec": {"podCIDR": "10.200.1.0/24"}}
     services = {"apiVersion": "", "kind": "ServiceCIDR", "metadata": {"name": "kubernetes"}}

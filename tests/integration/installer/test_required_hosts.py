@@ -59,14 +59,14 @@ def test_a_playbook_that_needs_hosts_starts_with_the_check(playbook: str) -> Non
     assert "query('steersman_required_hosts'" in first_play["hosts"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("playbook", PLAYBOOKS)
 def test_a_missing_inventory_is_named(tmp_path: Path, playbook: str) -> None:
     played = play(tmp_path, playbook, "-i", str(tmp_path / "missing.yml"), cwd=ANSIBLE)
     assert_refused(played, "missing.yml does not exist")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("sources", "reason"),
     [
@@ -81,7 +81,7 @@ def test_a_wrong_inventory_is_refused_with_the_reason(tmp_path: Path, sources: d
     assert_refused(play(tmp_path, "reboot.yml", **sources), reason)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_broken_file_in_an_inventory_directory_is_named(tmp_path: Path) -> None:
     (directory := tmp_path / "inventory").mkdir()
     (directory / "hosts").write_text(VALID)
@@ -89,7 +89,7 @@ def test_a_broken_file_in_an_inventory_directory_is_named(tmp_path: Path) -> Non
     assert_refused(play(tmp_path, "reboot.yml", "-i", str(directory)), "more.yml cannot be parsed")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("playbook", "limit", "reason"),
     [
@@ -104,7 +104,7 @@ def test_a_limit_that_skips_a_needed_play_is_refused(tmp_path: Path, playbook: s
     assert_refused(play(tmp_path, playbook, "--limit", limit, "-e", "host=node-1", hosts=VALID), reason)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("playbook", "limit"),
     [
@@ -122,7 +122,7 @@ def test_a_valid_limit_and_empty_optional_groups_pass(tmp_path: Path, playbook: 
     assert played.passed_check, played.output
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("other_groups", "warns"), [("", False), ("[node]\nnode-1\n", True)])
 def test_a_cluster_without_nodes_passes(tmp_path: Path, other_groups: str, warns: bool) -> None:
     played = play(tmp_path, "reboot.yml", hosts=f"[control]\ncontrol-1\n{other_groups}")
@@ -130,7 +130,7 @@ def test_a_cluster_without_nodes_passes(tmp_path: Path, other_groups: str, warns
     assert ('no group "nodes", but has hosts in node' in played.output) == warns
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     "arguments", [("backup.yml",), ("deploy-app.yml",), ("site.yml", "--syntax-check"), ("site.yml", "--list-tasks")]
 )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -11,9 +10,6 @@ import pytest
 from steersman.clock import SystemEntropy
 from steersman_lab import cgroups, hosts, network
 from steersman_lab.topology import Host, Topology
-
-if os.geteuid() != 0:
-    collect_ignore_glob = ["test_*"]
 
 
 class WithRegistry(Topology):

@@ -31,7 +31,7 @@ def test_down_deletes_a_lab_with_a_paused_host(parts: Any) -> None:
     assert not cgroups.processes(parts.topology.cgroup)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("paused", [False, True])
 def test_down_deletes_a_lab_whose_process_writes_to_a_frozen_volume(parts: Any, paused: bool) -> None:
     topology, host = parts.topology, parts.registry

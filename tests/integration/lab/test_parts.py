@@ -105,7 +105,7 @@ def test_a_user_namespace_on_a_host_can_mount_proc(parts: Any) -> None:
     assert output_on_host(parts, "unshare", "--map-root-user", "--pid", "--fork", "--mount-proc", "echo", "ok") == "ok"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_paused_host_stands_still_with_its_connections_open(parts: Any) -> None:
     t, host = parts.topology, parts.registry
     wait_until(lambda: answers(parts), "the registry answers")
@@ -120,7 +120,7 @@ def test_a_paused_host_stands_still_with_its_connections_open(parts: Any) -> Non
     assert hosts.state(t, host) == "off"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("receiver", "sender"), [("registry", "node-1"), ("node-1", "registry")])
 def test_a_cut_loses_packets_one_way_until_it_is_healed(parts: Any, receiver: str, sender: str) -> None:
     t = parts.topology
@@ -153,7 +153,7 @@ def unused_port() -> int:
     return free_ports(1)[0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_balancer_passes_over_members_that_are_not_there_and_follows_who_they_are(
     parts: Any, balancer_port: int, tmp_path: Path
 ) -> None:

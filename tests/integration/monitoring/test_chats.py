@@ -8,7 +8,7 @@ from tests.integration.monitoring.chats import chat
 from tests.integration.monitoring.notified import CURRENT, INSTALLED, alertmanager
 from tests.support.patience import until
 
-pytestmark = [pytest.mark.suite("notifications"), pytest.mark.needs("chat")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("chat")]
 
 SENDERS = [
     *(pytest.param(service, INSTALLED, id=f"{service}-installed") for service in ("discord", "telegram", "ntfy")),

@@ -135,7 +135,7 @@ def test_the_first_refusal_for_a_reason_is_drawn(tmp_path):
     check(tmp_path, series, {f"sum({query_of('scheduling', 'Unschedulable reasons', '{{reason}}')})": 2})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_no_number_or_table_claims_anything_while_nothing_is_scraped(tmp_path):
     panels = [panel for board in BOARDS.values() for panel in board["panels"] if panel["type"] != "timeseries"]
     queries = [with_variables(target["expr"]) for panel in panels for target in panel["targets"]]

@@ -41,7 +41,7 @@ def with_failures(series: Series, jobs: Collection[str]) -> Series:
     return result
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("program", ["promtool", NEWEST], ids=["installed", "newest"])
 @pytest.mark.parametrize("rule", alerts(), ids=lambda rule: rule["alert"])
 def test_failed_scrapes_change_no_alert(tmp_path: Path, rule: dict[str, Any], program: str) -> None:

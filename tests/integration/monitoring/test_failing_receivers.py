@@ -11,7 +11,7 @@ from tests.integration.monitoring.notified import CURRENT, INSTALLED, inbox
 from tests.integration.monitoring.pod import running
 from tests.support.patience import until
 
-pytestmark = [pytest.mark.suite("notifications"), pytest.mark.needs("chat")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("chat")]
 
 
 def failing(pod):

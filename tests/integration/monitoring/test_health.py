@@ -41,7 +41,7 @@ def crashing_application() -> Series:
     return series
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_each_alert_that_alertmanager_drops_has_a_summary(tmp_path: Path) -> None:
     summaries = f'count(ALERTS{{alertname="{SUMMARY}", alertstate="firing"}})'
     cases = [CASES[name] for name in SUMMARIZED]
@@ -79,7 +79,7 @@ def test_the_message_lists_the_alerts_of_its_problem(tmp_path: Path) -> None:
     check(tmp_path, test)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_changing_reason_changes_the_text_but_restarts_no_alert(tmp_path: Path) -> None:
     series = (
         FAILED_JOB | health("Job/a", "1x8 stale", reason="ImagePull") | health("Job/a", "_x9 1x99", reason="Failed")
@@ -98,7 +98,7 @@ def test_a_changing_reason_changes_the_text_but_restarts_no_alert(tmp_path: Path
     check(tmp_path, test)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("program", ["promtool", NEWEST])
 def test_a_routes_alert_has_the_reasons_of_its_backends(tmp_path: Path, program: str) -> None:
     series = {f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="503"}}': "0+9x99"}
@@ -133,33 +133,33 @@ def test_a_cronjobs_problem_ends_with_its_next_success_although_the_failed_pod_i
     play(tmp_path, series, expect(alerts, "1m", {"{}": 2}), expect(alerts, "4m", {}))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_route_that_fails_first_is_the_message(tmp_path: Path) -> None:
     requests = {f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="503"}}': "0+9x99"}
     play(tmp_path, crashing_application() | requests, *messages("17m"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_route_that_is_about_to_fire_is_the_message(tmp_path: Path) -> None:
     requests = {f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="503"}}': "0x14 0+9x99"}
     play(tmp_path, crashing_application() | requests, *messages("17m"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_route_that_recovers_before_its_alert_does_not_hide_the_problem(tmp_path: Path) -> None:
     code = f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="{{}}"}}'
     requests = {code.replace("{}", "503"): "0x16 90x99", code.replace("{}", "200"): "0+9x99"}
     play(tmp_path, crashing_application() | requests, *messages("8m", WEB))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_httproute_that_fails_first_is_the_message(tmp_path: Path) -> None:
     requests = {'envoy_vhost_route_upstream_rq{envoy_route="httproute/shop/web",envoy_response_code="503"}': "0+9x99"}
     route = health("HTTPRoute/web", origin=WEB, group="gateway.networking.k8s.io")
     play(tmp_path, crashing_application() | route | requests, *messages("17m"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("kind", "service", "origins"), [("validating", "web", ()), ("mutating", "web", ()), ("mutating", "other", (WEB,))]
 )
@@ -182,7 +182,7 @@ def test_a_flapping_state_or_reason_restarts_no_timer(tmp_path: Path) -> None:
     play(tmp_path, series, firing("15m", *alerts))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("kind", ["Service", "Node"])
 def test_a_custom_kind_is_not_the_built_in_kind_of_its_name(tmp_path: Path, kind: str) -> None:
     """The built-in Service is unused, and so is fine."""
@@ -193,13 +193,13 @@ def test_a_custom_kind_is_not_the_built_in_kind_of_its_name(tmp_path: Path, kind
     play(tmp_path, series, firing("15m", f"SteersmanObjectUnhealthy {kind.lower()}/web"), commands)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_effects_of_a_deleted_node_have_alerts_because_it_has_none(tmp_path: Path) -> None:
     series = STATEFUL_SET | health("StatefulSet/db", origin="node/gone")
     play(tmp_path, series, firing("15m", "KubeStatefulSetReplicasMismatch statefulset/db"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_standby_and_a_running_job_are_quiet(tmp_path: Path) -> None:
     series = RUNNING | {f'kube_pod_status_ready{{{POD},condition="true"}}': "0x99"}
     series |= health("Job/long", state="waiting", reason="Progressing")

@@ -10,7 +10,7 @@ from steersman_monitoring.alertmanager.configuration import SUMMARY
 from tests.integration.monitoring.cases import CASES, CLAIM, EXPORTED, FAILED_JOB, LEADER, MAIN, POD, ROUTE
 from tests.integration.monitoring.promtool import Series, Test, check, expect, firing, health, scenario
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 WEB = "deployment/web"
 STATE = 'up{job="kube-state-metrics"}'

@@ -17,7 +17,7 @@ from tests.integration.monitoring.promtool import ALERTING_FILES, Series, Test, 
 from tests.support.nodestates import generated_nodes, node_with
 from tests.unit.control.insight.why.world import Scene
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 ALERT_BY_REASON = {
     "NodeNotReady": "KubeNodeNotReady",

@@ -63,7 +63,7 @@ async def test_a_label_cannot_mention_a_slack_channel(tmp_path):
     assert "<" not in message["text"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_watchdog_goes_only_to_the_heartbeat_and_info_to_nobody(tmp_path):
     async with inbox() as got, alertmanager(tmp_path, Notifications((f"{got.url}/hook",), f"{got.url}/beat")) as server:
         await server.post(alert("Watchdog", "watchdog", "none"), alert(node="info", severity="info"))
@@ -74,7 +74,7 @@ async def test_watchdog_goes_only_to_the_heartbeat_and_info_to_nobody(tmp_path):
     assert seen(got.posts["/beat"]) == [("firing", "node/watchdog")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_failing_application_has_one_message_although_its_alerts_fire_in_turn(tmp_path):
     """test_health.py shows that the rules raise the summary once. The last alert is a user's, with a name like ours."""
     labels = {"severity": "warning", "namespace": "shop", "rank": "5", "object": "deployment/web"}
@@ -88,7 +88,7 @@ async def test_a_failing_application_has_one_message_although_its_alerts_fire_in
     assert seen(got.posts["/hook"]) == [("firing", "deployment/web"), ("firing", "node/node-1")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_full_disk_has_one_message_with_the_alerts_of_its_node_and_its_member(tmp_path):
     def pressure(condition):
         warning = alert("KubeNodePressure", severity="warning", summary=condition)
@@ -109,7 +109,7 @@ async def test_a_full_disk_has_one_message_with_the_alerts_of_its_node_and_its_m
     assert titles & {f"{warning['annotations']['summary']} (4 alerts)" for warning in of_disk}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.xfail(strict=True, reason="Alertmanager does not record the end of a silenced alert")
 async def test_an_outage_is_sent_although_the_last_one_ended_during_a_silence(tmp_path):
     silence = {
@@ -163,7 +163,7 @@ async def test_a_second_test_is_sent_too_and_does_not_count_the_first_ones_succe
     assert "go away" in error
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("greeting", "change", "explanation"),
     [
@@ -198,7 +198,7 @@ async def test_each_receiver_of_an_own_configuration_is_tested_and_none_gets_wat
     assert seen(got.posts["/hook"]) == [("firing", "cluster"), ("firing", "node/node-1")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_mail_server_that_hangs_does_not_hold_back_other_receivers(tmp_path):
     async with inbox() as got, alertmanager(tmp_path, Notifications((got.mail_url(), f"{got.url}/hook"))) as server:
         got.greeting = b"220"  # the line never ends
@@ -235,7 +235,7 @@ async def test_a_password_that_would_be_sent_without_tls_fails_the_test_with_the
     assert "Remove &starttls=false" in error
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("password", ["04711234", "18:00", "1_000", "1.10", "0x1F", "no", "2024-01-01", "=", "'null'"])
 async def test_a_value_in_an_own_configuration_arrives_as_it_was_written(tmp_path, password):
     async with inbox() as got:

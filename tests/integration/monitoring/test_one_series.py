@@ -13,7 +13,7 @@ from steersman_control.insight.targets import Objects
 from tests.e2e.monitored.prometheus import Prometheus
 from tests.integration.monitoring.scraped import CONTAINER_BYTES, POD_RECEIVED_BYTES, VERSION_3, scraping
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 Annotations = dict[str, str]
 SCRAPE = {"prometheus.io/scrape": "true"}

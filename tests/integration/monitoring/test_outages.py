@@ -16,7 +16,7 @@ from tests.integration.monitoring.notified import CURRENT, INSTALLED, inbox
 from tests.integration.monitoring.pod import SITES, running
 from tests.support.patience import until
 
-pytestmark = [pytest.mark.suite("notifications"), pytest.mark.needs("chat")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("chat")]
 
 SEEDS = [int(seed) for seed in os.environ.get("STEERSMAN_OUTAGE_SEEDS", "1,2").split(",")]
 FAULTS = ("stop", "power cut", "crash")

@@ -21,7 +21,7 @@ from tests.integration.monitoring.scraped import PROGRAMS
 from tests.support.patience import wait_until
 from tests.support.ports import free_ports
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 SCRAPED = {'up{job="kube-state-metrics"}': "1x20", "steersman_raft_is_leader": "1x20"}
 LAST_SAMPLE = "1"  # and no staleness marker

@@ -65,7 +65,7 @@ def fires(directory: Path, series: Series, at: str, *alerts: str) -> None:
     check(directory, scenario(LEADER | series, firing(at, *alerts)), every="1m")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_watchdog_fires_without_any_series(tmp_path: Path) -> None:
     watchdog = 'count by (alertname) (ALERTS{alertstate="firing", severity="none"})'
     check(tmp_path, scenario({}, expect(watchdog, "0s", {'{alertname="Watchdog"}': 1})))
@@ -74,7 +74,7 @@ def test_the_watchdog_fires_without_any_series(tmp_path: Path) -> None:
 # --- one cause gives one page ---
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_broken_pod_network_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None:
     broken = {'kube_node_status_condition{node="n",condition="PodNetworkProblem",status="true"}': ALWAYS}
     fires(tmp_path, broken | health("Node/n", reason="Failed"), "20m", "SteersmanPodNetworkBroken node/n")
@@ -102,14 +102,14 @@ def test_a_dead_node_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None
     fires(tmp_path, series, "20m", "KubeNodeNotReady node/n")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_dead_node_does_not_hide_a_crash_loop_on_another_node(tmp_path: Path) -> None:
     series = node(NEVER) | pod("web", node="other") | container("waiting_reason", ALWAYS, "CrashLoopBackOff")
     series |= DEAD | health("Pod/web")
     fires(tmp_path, series, "6m", "KubeNodeNotReady node/n", "KubePodCrashLooping pod/web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_daemonsets_pod_on_a_dead_node_hides_nothing_in_its_namespace(tmp_path: Path) -> None:
     series = node(NEVER) | pod("logs") | workload_of("logs", "daemonset", "logs") | deployment(NEVER)
     series |= DEAD | health("Pod/logs", origin="node/n") | service("web")
@@ -130,24 +130,24 @@ def test_lost_quorum_has_one_alert(tmp_path: Path) -> None:
     fires(tmp_path, series, "10m", "SteersmanNoLeader cluster")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_dead_single_member_is_reported_as_no_leader(tmp_path: Path) -> None:
     series = {'up{job="kube-state-metrics"}': NEVER, 'up{job="apiserver",instance="a"}': NEVER} | agent(NEVER)
     check(tmp_path, scenario(series, firing("5m", "SteersmanNoLeader cluster")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_failed_discovery_is_not_reported_as_no_leader(tmp_path: Path) -> None:
     series = {'up{job="kube-state-metrics"}': ALWAYS} | node(ALWAYS) | EXPORTED
     check(tmp_path, scenario(series, firing("5m", "SteersmanMembersNotScraped prometheus")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_agent_that_cannot_be_scraped_has_one_alert(tmp_path: Path) -> None:
     fires(tmp_path, agent(NEVER), "5m", "TargetDown node/n")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_three_pods_stand_for_a_crashing_deployment(tmp_path: Path) -> None:
     series = deployment(NEVER)
     for number in range(9):
@@ -159,7 +159,7 @@ def test_three_pods_stand_for_a_crashing_deployment(tmp_path: Path) -> None:
     fires(tmp_path, series, "20m", *pods, "KubeDeploymentReplicasMismatch deployment/web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_full_disk_is_not_reported_for_each_claim_on_it(tmp_path: Path) -> None:
     series = {
         'steersman_node_disk_available_bytes{node="n",path="/data"}': ALWAYS,
@@ -171,14 +171,14 @@ def test_a_full_disk_is_not_reported_for_each_claim_on_it(tmp_path: Path) -> Non
     fires(tmp_path, series, "3m", "SteersmanNodeDiskFillingUp node/n")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_dead_node_does_not_hide_another_service_of_its_namespace(tmp_path: Path) -> None:
     series = node(NEVER) | pod("left") | workload_of("left", "deployment", "web") | service("web", "node/n")
     series |= DEAD | service("typo")
     fires(tmp_path, series, "6m", "KubeNodeNotReady node/n", "KubeServiceWithoutBackends service/typo")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_second_kube_state_metrics_repeats_no_alert(tmp_path: Path) -> None:
     copy = {'kube_node_status_condition{job="services",node="m",condition="Ready",status="true"}': NEVER}
     copy |= health("Node/m", reason="NodeNotReady", job="services")
@@ -215,7 +215,7 @@ def ever_fired(at: str, *names: str) -> Test:
     return expect(query, at, {f'{{alertname="{name}"}}': 1 for name in names})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_host_that_is_member_and_node_has_one_alert_within_a_minute(tmp_path: Path) -> None:
     series = dead_leader(14) | dead_node(12)  # the member returns after the agent
     expected = (firing("1m45s", "KubeNodeNotReady node/n"), ever_fired("8m", "KubeNodeNotReady"))
@@ -227,26 +227,26 @@ def test_a_dead_leader_has_one_alert_within_a_minute(tmp_path: Path) -> None:
     check(tmp_path, scenario(dead_leader(14), *expected), every="15s")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_member_that_does_not_return_with_its_agent_fires(tmp_path: Path) -> None:
     series = dead_leader(99) | dead_node(6)
     check(tmp_path, scenario(series, firing("5m", "SteersmanMemberDown member/n")), every="15s")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_quick_reboot_is_quiet(tmp_path: Path) -> None:
     rebooted = (dead_leader(3), LEADER | dead_node(3))
     check(tmp_path, *(scenario(series, ever_fired("4m")) for series in rebooted), every="15s")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_node_that_is_deleted_after_its_shutdown_is_quiet(tmp_path: Path) -> None:
     series = LEADER | node("1 1 0 stale") | {'up{job="kube-state-metrics"}': ALWAYS}
     series |= health("Node/n", "_ _ 1 stale", reason="NodeNotReady")
     check(tmp_path, scenario(series, ever_fired("2m")), every="15s")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_no_alert_follows_the_return_of_a_node(tmp_path: Path) -> None:
     """The node was cut off, so it has fenced its pods. It ran a webhook, and a rollout has missed its deadline."""
     series = LEADER | dead_node(20) | pod("db", ready="1x3 0x23 1x99") | workload_of("db", "deployment", "web")
@@ -258,7 +258,7 @@ def test_no_alert_follows_the_return_of_a_node(tmp_path: Path) -> None:
     check(tmp_path, scenario(series, ever_fired("20m", "KubeNodeNotReady")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_no_alert_follows_the_return_of_prometheus(tmp_path: Path) -> None:
     """It missed the outage of its node. Series that ended meanwhile have no staleness marker."""
     series = {
@@ -269,7 +269,7 @@ def test_no_alert_follows_the_return_of_prometheus(tmp_path: Path) -> None:
     check(tmp_path, scenario(LEADER | series, ever_fired("13m")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_rebooting_each_member_in_turn_is_not_an_unstable_leader(tmp_path: Path) -> None:
     series = {
         'steersman_raft_leader_changes_total{instance="a"}': "1x9 2x9 3x9 4x9 5x99",
@@ -282,7 +282,7 @@ def test_rebooting_each_member_in_turn_is_not_an_unstable_leader(tmp_path: Path)
 # --- faults that are easy to miss ---
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_oom_kill_that_ends_the_container_fires_instead_of_the_crash_loop(tmp_path: Path) -> None:
     series = pod("web") | container("waiting_reason", ALWAYS, "CrashLoopBackOff")
     series |= container("last_terminated_reason", ALWAYS, "OOMKilled")
@@ -290,7 +290,7 @@ def test_an_oom_kill_that_ends_the_container_fires_instead_of_the_crash_loop(tmp
     fires(tmp_path, series, "8m", "ContainerOOMKilled pod/web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_crash_loop_fires_although_the_container_runs_in_between(tmp_path: Path) -> None:
     series = pod("web", ready="0x1 1x13 " * 12) | container(
         "waiting_reason", "1 1 stale _x13 " * 12, "CrashLoopBackOff"
@@ -300,7 +300,7 @@ def test_a_crash_loop_fires_although_the_container_runs_in_between(tmp_path: Pat
     check(tmp_path, scenario(LEADER | series, firing("31m", "KubePodCrashLooping pod/web")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_crashing_init_container_fires(tmp_path: Path) -> None:
     series = pod("web", phase="Pending") | container(
         "waiting_reason", ALWAYS, "CrashLoopBackOff", kind="init_container"
@@ -308,12 +308,12 @@ def test_a_crashing_init_container_fires(tmp_path: Path) -> None:
     fires(tmp_path, series | health("Pod/web"), "12m", "KubePodCrashLooping pod/web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_running_pod_that_never_becomes_ready_fires(tmp_path: Path) -> None:
     fires(tmp_path, pod("web") | health("Pod/web") | pod("other", ready=ALWAYS), "16m", "KubePodNotReady pod/web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_route_whose_clients_give_up_fires(tmp_path: Path) -> None:
     route = 'envoy_route="httproute/shop/web_v2"'
     series = {
@@ -323,13 +323,13 @@ def test_a_route_whose_clients_give_up_fires(tmp_path: Path) -> None:
     fires(tmp_path, series, "4m", "SteersmanRouteFailing httproute/web.v2")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_invalid_route_that_the_proxy_answers_itself_fires(tmp_path: Path) -> None:
     series = {'steersman_envoy_route_errors_total{envoy_route="httproute/shop/web"}': "0+15x200"}
     fires(tmp_path, series, "4m", "SteersmanRouteFailing httproute/web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_backend_that_accepts_no_connection_fires_for_its_service(tmp_path: Path) -> None:
     series = {'envoy_cluster_upstream_rq_cancelled{envoy_cluster_name="shop/web_80#1a2b"}': "0+15x200"}
     fires(tmp_path, series, "4m", "SteersmanBackendUnreachable service/web")
@@ -338,32 +338,32 @@ def test_a_backend_that_accepts_no_connection_fires_for_its_service(tmp_path: Pa
 # --- false alarms ---
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_slow_rollout_is_quiet(tmp_path: Path) -> None:
     """Its pods need longer to start than their probes allow."""
     series = deployment("8x200", " ".join(f"{count}x15" for count in range(9))) | health("Deployment/web")
     check(tmp_path, scenario(LEADER | series, ever_fired("20m")), every="15s")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_autoscaler_at_its_maximum_is_no_warning(tmp_path: Path) -> None:
     check(tmp_path, scenario(LEADER | CASES["KubeHpaMaxedOut"].firing, ever_fired("20m")), every="1m")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_prometheus_that_has_not_scraped_yet_is_quiet(tmp_path: Path) -> None:
     series = {'up{job="kube-state-metrics"}': "_x4 1x99", 'steersman_raft_is_leader{instance="a"}': "_x5 1x99"}
     check(tmp_path, scenario(series, ever_fired("3m")), every="15s")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pod_that_crashed_while_it_started_is_quiet(tmp_path: Path) -> None:
     series = pod("web", ready="0x4 1x200") | container("waiting_reason", "1x4 stale", "CrashLoopBackOff")
     series |= container("restarts_total", "0 1 2 2 3x200") | health("Pod/web", "1x4 stale")
     check(tmp_path, scenario(LEADER | series, firing("5m30s")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_full_read_only_claim_is_quiet(tmp_path: Path) -> None:
     series = {
         f"kubelet_volume_stats_available_bytes{{{CLAIM}}}": NEVER,
@@ -373,7 +373,7 @@ def test_a_full_read_only_claim_is_quiet(tmp_path: Path) -> None:
     fires(tmp_path, series, "3m")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_request_that_succeeds_after_a_retry_has_not_failed(tmp_path: Path) -> None:
     route = 'envoy_route="ingress/shop/web"'
     series = {
@@ -391,20 +391,20 @@ def over_days(directory: Path, series: Series, *expectations: dict[str, object])
     check(directory, scenario(LEADER | series, *expectations, interval="6h"), every="6h")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_node_that_renews_its_certificate_never_alerts(tmp_path: Path) -> None:
     renewed = " ".join(f"{round((7 + 3.5 * renewals) * DAY)}x13" for renewals in range(4))
     series = {'kubelet_certificate_manager_client_expiration_seconds{node="n"}': renewed}
     over_days(tmp_path, series, expect('count_over_time(ALERTS{severity!="none"}[13d])', "13d", {}))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_node_that_cannot_renew_alerts_two_days_before_the_expiry(tmp_path: Path) -> None:
     series = {'kubelet_certificate_manager_client_expiration_seconds{node="n"}': f"{7 * DAY}x28"}
     over_days(tmp_path, series, firing("5d"), firing("5d6h", "SteersmanCertificateExpiring node/n"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("namespace", "others", "severity"),
     [
@@ -427,7 +427,7 @@ def test_no_backup_is_a_warning_only_for_an_applications_data(
     over_days(tmp_path, series | others, expect(query, "30h", {f'{{severity="{severity}"}}': 1}))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_new_cluster_has_a_day_for_its_first_backup(tmp_path: Path) -> None:
     series = {"steersman_backup_last_success_timestamp_seconds": NEVER}
     series['kube_namespace_created{namespace="kube-system"}'] = NEVER
@@ -436,13 +436,13 @@ def test_a_new_cluster_has_a_day_for_its_first_backup(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_manual_backups_that_stop_alert_after_36_hours(tmp_path: Path) -> None:
     series = {"steersman_backup_last_success_timestamp_seconds": f"1x3 {DAY}x3 {2 * DAY}x20"}
     over_days(tmp_path, series, firing("3d12h"), firing("3d18h", "SteersmanBackupTooOld backups"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_weekly_backup_alerts_only_when_it_is_overdue(tmp_path: Path) -> None:
     series = {
         "steersman_backup_last_success_timestamp_seconds": ALWAYS,

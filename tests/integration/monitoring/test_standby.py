@@ -76,7 +76,7 @@ def test_alerts(tmp_path, settings, primary, node_a, alert, alerting):
     promtool(tmp_path, "test", "rules", "test.yml")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_dead_node_is_not_resolved_while_no_member_answers(tmp_path):
     write_files(tmp_path, INSTALLED, "a")
     ready = 'kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true", node="a"}'
@@ -90,7 +90,7 @@ def test_a_dead_node_is_not_resolved_while_no_member_answers(tmp_path):
     promtool(tmp_path, "test", "rules", "test.yml")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("own", "copied", "beats"), [("00", "01", 1), ("01", "00", 1), ("11", "00", 0), ("00", "11", 0)]
 )

@@ -10,7 +10,7 @@ from steersman_common.network.proxymetrics import REQUESTS_METRIC
 from steersman_control.api.metrics.traffic import rate_query
 from tests.integration.monitoring.promtool import Series, check, expect, scenario
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 ONE_A_SECOND = "0+15x40"
 

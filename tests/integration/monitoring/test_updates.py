@@ -19,7 +19,7 @@ from steersman_monitoring.alertmanager.integration import NotificationError
 from steersman_monitoring.manifests import NAMESPACE, Settings
 from steersman_monitoring.settings import RECORD, RECORD_KEY
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 NOTIFIED = Settings(
     notifications=Notifications(("https://me:hunter2@hooks.test/T0KEN-12345",), "https://beat.test/UUID")

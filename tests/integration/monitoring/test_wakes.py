@@ -11,7 +11,7 @@ from tests.integration.monitoring.cases import CASES, ROUTE
 from tests.integration.monitoring.promtool import Series, Test, check, expect, firing, health, scenario
 from tests.integration.monitoring.situations import HPA, LEADER, WEB
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 ALERT = "SteersmanNoPodInTime"
 

@@ -33,9 +33,6 @@ from tests.support.patience import PATIENCE_S
 NETNS = Path("/run/netns")
 DNS_IP = "10.96.0.10"
 
-if os.geteuid() != 0:
-    collect_ignore_glob = ["test_*"]
-
 
 def ip(*args: str, netns: str = "") -> str:
     command = ["ip", *(["-n", netns] if netns else []), *args]

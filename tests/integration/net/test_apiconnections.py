@@ -20,8 +20,8 @@ pytestmark = pytest.mark.parametrize(
     ("ip_family", "mode"),
     [
         ("ipv4", "nftables"),
-        pytest.param("ipv6", "nftables", marks=pytest.mark.slow),
-        pytest.param("ipv4", "iptables", marks=pytest.mark.slow),
+        pytest.param("ipv6", "nftables", marks=pytest.mark.release),
+        pytest.param("ipv4", "iptables", marks=pytest.mark.release),
     ],
 )
 

@@ -58,7 +58,7 @@ async def test_an_address_answers_and_moves_only_when_its_host_is_gone(world, cl
         await until(lambda: _neighbour(world, client) == _mac(world, second), "neighbours are notified")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("change", ["recreated", "mac", "second interface"])
 async def test_neighbours_are_notified_when_the_interface_changes(world, client, change):
     host, mac = world.hosts[0], "02:00:00:00:77:01"
@@ -80,7 +80,7 @@ async def test_neighbours_are_notified_when_the_interface_changes(world, client,
     await until(lambda: mac in world.ip("neigh", "show", address, netns=client), "the neighbour has the new MAC")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_pods_follow_the_mtu_of_the_interface(world):
     pod = await world.pod(world.hosts[0])
     world.ip("link", "set", "eth0", "mtu", "1400", netns=world.hosts[0].netns)
@@ -102,7 +102,7 @@ def _mac(world: Any, host: Any) -> str:
     return link["address"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_address_outlives_the_agent_and_goes_when_it_is_wanted_no_more(world, client):
     host = world.hosts[0]
     pod = await world.pod(host)
@@ -122,7 +122,7 @@ async def test_an_address_outlives_the_agent_and_goes_when_it_is_wanted_no_more(
         assert BALANCER not in world.ip("addr", netns=host.netns)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1, 2)
 async def test_with_local_traffic_pods_see_their_clients_and_balancers_ask_where_pods_are(world, client):
     first, second, _ = world.hosts

@@ -120,7 +120,7 @@ async def test_every_node_and_its_pods_reach_the_clusters_ports_and_the_router_k
     assert [await host.network.repair(links=False) for host in world.hosts] == [0, 0, 0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("proxy_mode", ["nftables", "iptables"])
 async def test_wireguard_reaches_the_router_even_at_a_node_port(cluster):
     world = cluster.world
@@ -140,7 +140,7 @@ async def test_wireguard_reaches_the_router_even_at_a_node_port(cluster):
         assert router.recv(100) == b"handshake"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("proxy_mode", ["nftables", "iptables"])
 async def test_nothing_is_translated_without_the_default_and_the_api_is_not_for_a_node_beyond_nat(cluster):
     world = cluster.world
@@ -163,7 +163,7 @@ async def test_nothing_is_translated_without_the_default_and_the_api_is_not_for_
         assert [await server_at(cluster, other, port) for port in (6443, 81, 30080)] == ["router"] * 3
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_shared_address_leads_to_a_ready_node_that_has_the_port(cluster):
     world = cluster.world
     first, second, third = world.hosts
@@ -182,7 +182,7 @@ async def test_a_shared_address_leads_to_a_ready_node_that_has_the_port(cluster)
         assert await server_at(cluster, third, 80) == "second"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_egress_policies_see_the_external_address_also_when_they_review_open_connections(cluster):
     world = cluster.world
     public, other, _ = world.hosts

@@ -102,7 +102,7 @@ async def test_the_cluster_works_beside_a_firewall_and_nothing_else_is_opened(wo
     assert "steersman" not in run(host.netns, *firewall.show) + run(host.netns, "nft", "list", "tables")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("mode", ["iptables", "userspace"])
 async def test_services_work_beside_a_firewall_in_the_other_proxy_modes(world, mode):
     host, firewall = world.hosts[0], FIREWALLS["iptables-nft"]
@@ -118,7 +118,7 @@ async def test_services_work_beside_a_firewall_in_the_other_proxy_modes(world, m
         assert (await world.in_netns(world.switch, tcp, host.address, 30043))[0] == "server"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_host_without_a_firewall_gets_no_rules_and_loses_them_when_its_firewall_stops(world):
     host = world.hosts[0]
     run(host.netns, "iptables-nft", "-P", "FORWARD", "DROP")
@@ -129,7 +129,7 @@ async def test_a_host_without_a_firewall_gets_no_rules_and_loses_them_when_its_f
     assert "steersman-firewall" not in run(host.netns, "nft", "list", "tables")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_ports_that_docker_publishes_keep_their_clients_address(world):
     host, container = world.hosts[0], world.netns(f"{world.prefix}-docker")
     world.ip("link", "add", "docker0", "type", "veth", "peer", "name", "eth0", "netns", container, netns=host.netns)
@@ -146,7 +146,7 @@ async def test_ports_that_docker_publishes_keep_their_clients_address(world):
         assert await world.in_netns(world.switch, tcp, host.address, 8000) == ["container", CLIENT]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_agent_that_must_not_manage_the_firewall_removes_its_rule_and_names_the_cause(world):
     host, firewall = world.hosts[0], FIREWALLS["nftables.conf"]
     run(host.netns, *firewall.load, script=firewall.rules)
@@ -159,7 +159,7 @@ async def test_an_agent_that_must_not_manage_the_firewall_removes_its_rule_and_n
     assert "--no-manage-firewall" in problem.cause
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_the_self_test_names_the_path_that_a_specific_rule_blocks(world):
     host = world.hosts[0]
@@ -182,7 +182,7 @@ async def test_the_self_test_names_the_path_that_a_specific_rule_blocks(world):
     assert await host.network.repair() == 0, "the probes are no drift"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_the_nodes_health_check_passes_the_firewall_and_outlives_the_agent(world):
     host, firewall = world.hosts[0], FIREWALLS["iptables-nft"]
@@ -202,7 +202,7 @@ async def test_the_nodes_health_check_passes_the_firewall_and_outlives_the_agent
     await until(lambda: world.in_netns(world.switch, passes), "the check passes without the agent")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_a_private_node_opens_its_health_check_only_to_private_sources_on_its_interface(world):
     host, firewall = world.hosts[0], FIREWALLS["iptables-nft"]

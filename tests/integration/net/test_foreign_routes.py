@@ -97,7 +97,7 @@ async def test_a_lan_with_one_of_the_clusters_ranges_stays_reachable_and_is_repo
     assert ip(world, host, f"route show {cidr}") == before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("cidr", ["10.244.1.0/25", "10.244.0.0/16"])
 async def test_the_bridge_does_not_take_the_address_of_the_hosts_router(bare_world, hosts, cidr):
     world, (host, _) = bare_world, hosts
@@ -109,7 +109,7 @@ async def test_the_bridge_does_not_take_the_address_of_the_hosts_router(bare_wor
     assert (await host.network.self_test()).reason == "RouteConflict"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_wider_route_is_no_conflict(bare_world, hosts):
     world, (host, _) = bare_world, hosts
     add_lan(world, host, "10.0.0.0/8")
@@ -117,7 +117,7 @@ async def test_a_wider_route_is_no_conflict(bare_world, hosts):
     assert await host.network.self_test() is None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @BOTH_FAMILIES
 @pytest.mark.parametrize("kind", ["blackhole", "unreachable"])
 async def test_a_route_that_only_announces_the_nodes_range_is_no_conflict(bare_world, hosts, kind):
@@ -129,7 +129,7 @@ async def test_a_route_that_only_announces_the_nodes_range_is_no_conflict(bare_w
     assert await host.network.self_test() is None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_earlier_plug_ins_bridge_is_named_and_the_printed_command_cures_it(bare_world, hosts):
     world, (host, other) = bare_world, hosts
     ip(world, host, "link add cni0 type veth peer name cni1")
@@ -148,7 +148,7 @@ async def test_an_earlier_plug_ins_bridge_is_named_and_the_printed_command_cures
     assert await reaches(world, far.netns, near.netns, near.address)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @BOTH_FAMILIES
 async def test_a_later_route_is_reported_and_takes_no_pods_away_even_after_a_restart(bare_world, hosts):
     world, (host, other) = bare_world, hosts
@@ -166,7 +166,7 @@ async def test_a_later_route_is_reported_and_takes_no_pods_away_even_after_a_res
     assert "dev eth0" in ip(world, host, f"route show {other.pod_cidrs[-1]}")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @BOTH_FAMILIES
 @pytest.mark.parametrize("verb", ["replace", "prepend", "append"])
 async def test_a_route_with_our_metric_survives_changes_of_ours(bare_world, hosts, verb):
@@ -223,7 +223,7 @@ async def test_a_vpns_default_route_does_not_capture_the_clusters_ranges(bare_wo
     assert ip(world, host, "rule").splitlines() == others
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @BOTH_FAMILIES
 async def test_a_vpns_subnet_in_our_range_stays_reachable_until_it_gets_a_default_route(bare_world, hosts):
     world, (host, _) = bare_world, hosts
@@ -236,7 +236,7 @@ async def test_a_vpns_subnet_in_our_range_stays_reachable_until_it_gets_a_defaul
     await until(lambda: "proto 83" in ip(world, host, "rule"), "the rules are added")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_rules_follow_added_ranges_and_come_back_when_networkd_deletes_them(bare_world, hosts):
     world, (host, other) = bare_world, hosts
     other.pod_cidr = "10.250.2.0/24"
@@ -254,7 +254,7 @@ async def test_the_rules_follow_added_ranges_and_come_back_when_networkd_deletes
     await until(lambda: "proto 83" not in ip(world, host, "rule"), "the rules go with the VPN")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_with_encryption_packets_for_a_node_without_keys_do_not_enter_the_vpn(bare_world, hosts, monkeypatch):
     world, (host, _) = bare_world, hosts
     monkeypatch.setattr("steersman_net.kernel.wireguard.is_available", lambda: False)

@@ -24,7 +24,7 @@ from tests.integration.net.packets import Capture, answering, datagram_socket, t
 from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest")]
 
 ON, ROTATING, OFF = Protection(encrypt=True), Protection(encrypt=True, key_rotation_s=0), Protection()
 SECRET = b"the known payload"

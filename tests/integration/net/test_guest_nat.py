@@ -22,7 +22,7 @@ from steersman_net.view import Protection
 from tests.support.conditions import with_fields
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest")]
 
 ON, ROTATING = Protection(encrypt=True), Protection(encrypt=True, key_rotation_s=0)
 PAYLOAD = bytes(20_000)

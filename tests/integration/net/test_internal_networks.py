@@ -39,7 +39,7 @@ async def test_an_internal_pod_cannot_connect_to_its_node(cluster, world, ip_fam
         assert await cluster.reaches(db, host.addresses[-1])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_internal_pod_reaches_the_meshs_proxy_only_through_its_redirects(cluster, world):
     """The proxy connects from the client's namespace, so policies still decide what the pod reaches."""
 
@@ -72,7 +72,7 @@ def dead_nameserver(bare_world, tmp_path):
     host.network = host.make_network(resolv_conf=str(tmp_path / "resolv.conf"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_an_internal_pod_resolves_only_the_clusters_names(dead_nameserver, cluster, world):
     host = world.hosts[0]

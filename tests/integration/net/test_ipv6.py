@@ -61,7 +61,7 @@ async def test_pods_services_published_ports_and_policies_work_over_ipv6(world, 
     assert [await host.network.repair() for host in (first, second)] == [0, 0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_a_running_network_gains_ipv6_and_keeps_its_pods_and_its_advertised_default_route(world):
     first, second, _ = world.hosts

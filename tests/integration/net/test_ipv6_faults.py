@@ -24,7 +24,7 @@ from tests.integration.net.packets import answering, tcp, udp
 from tests.integration.net.policies import PolicedPods
 from tests.support.patience import PATIENCE_S, until
 
-pytestmark = pytest.mark.suite("ipv6")
+pytestmark = pytest.mark.release
 
 __all__ = ["client", "ip_family"]
 

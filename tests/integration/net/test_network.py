@@ -47,7 +47,7 @@ async def test_pods_and_hosts_reach_every_pod_with_its_own_address(world):
             assert (name, client.rpartition(".")[2]) == (target.name, "1"), "hosts speak to pods from their bridge"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_large_packets_cross_hosts_unbroken(world):
     first, second = await world.pod(world.hosts[0]), await world.pod(world.hosts[1])
     result = await world.in_netns(
@@ -76,7 +76,7 @@ async def test_service_spreads_clients_over_its_endpoints_from_pods_and_hosts(wo
         assert {address for _, address in answers} == {client.address}, "endpoints see the client's own address"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_pod_reaches_itself_through_its_own_service(world):
     pod = await world.pod(world.hosts[0])
     world.service("self", "10.96.0.21", 80, [pod], 8080)
@@ -85,7 +85,7 @@ async def test_pod_reaches_itself_through_its_own_service(world):
         assert (await world.in_netns(pod.netns, tcp, "10.96.0.21", 80))[0] == pod.name
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_service_without_endpoints_refuses_at_once(world):
     client, server = await world.pod(world.hosts[0]), await world.pod(world.hosts[1])
     world.service("empty", "10.96.0.22", 80, [], 8080)
@@ -104,7 +104,7 @@ async def test_service_without_endpoints_refuses_at_once(world):
         assert (await world.in_netns(client.netns, tcp, "10.96.0.22", 80))[0] == server.name
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_udp_client_follows_the_service_when_its_endpoint_leaves(world):
     client, first, second = [await world.pod(host) for host in world.hosts]
     world.service("dgram", "10.96.0.24", 90, [first], 9090, protocol="UDP")
@@ -119,7 +119,7 @@ async def test_udp_client_follows_the_service_when_its_endpoint_leaves(world):
         assert (await world.in_netns(client.netns, udp, "10.96.0.24", 90, 5555))[0] == second.name
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_udp_client_of_a_host_port_is_heard_though_it_spoke_before_its_pod_came(world):
     host = world.hosts[0]
     world.ip("addr", "add", "172.29.77.1/24", "dev", "sw0", netns=world.switch)
@@ -139,7 +139,7 @@ async def test_udp_client_of_a_host_port_is_heard_though_it_spoke_before_its_pod
         await host.network.detach(pod.name)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_local_traffic_policy_is_for_clients_outside(world):
     server, inside = await world.pod(world.hosts[1]), await world.pod(world.hosts[0])
     world.service(
@@ -172,7 +172,7 @@ async def test_no_pod_comes_to_the_hosts_own_loopback(world):
             await world.in_netns(pod.netns, knock)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_tcp_client_of_a_dead_endpoint_gets_another_at_its_next_try_and_open_connections_stay(world):
     client, living = await world.pod(world.hosts[0]), await world.pod(world.hosts[1])
     dead = await world.pod(world.hosts[2])
@@ -201,7 +201,7 @@ async def test_tcp_client_of_a_dead_endpoint_gets_another_at_its_next_try_and_op
         connection.close()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_session_affinity_keeps_a_client_with_its_endpoint_while_it_lasts(world):
     client = await world.pod(world.hosts[0])
     servers = [await world.pod(host) for host in world.hosts]
@@ -235,7 +235,7 @@ async def test_node_port_answers_on_every_host_for_clients_outside(world):
             assert (await world.in_netns(outside, tcp, host.address, 30080))[0] == server.name
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_host_ports_lead_to_the_pod_that_has_them(world):
     host, other = world.hosts[:2]
     everywhere = {"containerPort": 8080, "hostPort": 8000}
@@ -262,7 +262,7 @@ async def test_host_ports_lead_to_the_pod_that_has_them(world):
             await world.in_netns(other.netns, tcp, host.address, 8001)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_host_ports_take_nothing_that_is_sent_to_others(world):
     host, other = world.hosts[:2]
@@ -287,7 +287,7 @@ async def test_host_ports_take_nothing_that_is_sent_to_others(world):
         assert [str(found.rdata) for found in reply.rr] == ["10.96.0.77"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_pod_reaches_a_host_outside_the_cluster_with_its_hosts_address(world):
     pod = await world.pod(world.hosts[0])
     world.ip("addr", "add", "172.29.77.1/24", "dev", "sw0", netns=world.switch)
@@ -329,7 +329,7 @@ def dns_servers(host: Any) -> set[str]:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_go(world):
     host = world.hosts[0]
@@ -365,7 +365,7 @@ async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_
     assert all(answer == ["10.96.0.27"] for answer in answers)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_a_burst_of_a_thousand_questions_waits_for_a_busy_dns_server(world):
     host = world.hosts[0]
@@ -388,7 +388,7 @@ async def test_a_burst_of_a_thousand_questions_waits_for_a_busy_dns_server(world
     assert await world.in_netns(host.netns, burst) == set(range(1000))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_a_dns_server_makes_room_for_an_agent_that_answers_names_itself(world):
     host = world.hosts[0]
@@ -401,7 +401,7 @@ async def test_a_dns_server_makes_room_for_an_agent_that_answers_names_itself(wo
     await until(lambda: not dns_servers(host), "it ends")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_what_is_changed_by_hand_is_put_right_by_itself(unowned_tables, world):
     host = world.hosts[0]
     client, near, far = await world.pod(host), await world.pod(host), await world.pod(world.hosts[1])
@@ -501,7 +501,7 @@ async def test_attach_into_a_namespace_that_is_gone_leaves_nothing(world):
     await host.network.detach("no-such-pod")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_node_that_leaves_takes_its_route_with_it(world):
     host, gone = world.hosts[0], world.hosts[2]
     assert gone.pod_cidr in world.ip("route", netns=host.netns)
@@ -511,7 +511,7 @@ async def test_node_that_leaves_takes_its_route_with_it(world):
     assert await host.network.repair() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_many_pods_come_and_go_together(world):
     host = world.hosts[0]
     pods = await asyncio.gather(*(world.pod(host) for _ in range(30)))
@@ -523,7 +523,7 @@ async def test_many_pods_come_and_go_together(world):
     assert await host.network.repair() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_stop_leaves_nothing(world):
     host = world.hosts[0]
     await world.pod(host)

@@ -87,7 +87,7 @@ async def test_a_pod_is_protected_from_its_first_moment(cluster, world):
         assert await cluster.reaches(cluster.far, fresh.address)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_policy_ends_the_open_connections_that_it_forbids_and_no_others(cluster, world):
     world.service("web", cluster.service_ip, 80, [cluster.web], 7070)
     await cluster.sync()
@@ -125,7 +125,7 @@ async def test_a_policy_ends_the_open_connections_that_it_forbids_and_no_others(
         channel.close()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_agent_that_starts_again_finds_its_rules_right(cluster, world):
     await cluster.policy("p", podSelector={"matchLabels": {"app": "web"}}, ingress=[{"from": [FROM_FAR]}])
     host = world.hosts[0]
@@ -143,7 +143,7 @@ async def test_an_agent_that_starts_again_finds_its_rules_right(cluster, world):
     assert await host.network.repair() == 0, "what is there is what should be"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ip_family", ["dual"])
 @pytest.mark.parametrize(("family", "is_ready"), [(IPV4, True), (IPV6, False)], ids=["IPv4", "IPv6-unready"])
 async def test_the_strict_mesh_closes_every_address_of_a_pod(cluster, world, family, is_ready):
@@ -161,7 +161,7 @@ async def test_the_strict_mesh_closes_every_address_of_a_pod(cluster, world, fam
             assert await cluster.reaches(client, address, 9090), "a port that the Service does not have"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ip_family", ["dual"])
 async def test_a_strict_pod_is_closed_before_an_endpointslice_lists_it(cluster, world):
     world.service("late", cluster.service_ip, 8080, [], 8080, selector={"app": "late"})
@@ -176,7 +176,7 @@ async def test_a_strict_pod_is_closed_before_an_endpointslice_lists_it(cluster, 
         assert await cluster.reaches(cluster.far, late.address)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_a_node_without_a_proxy_closes_only_its_strict_pods(cluster, world):
     def as_another_proxy(port: int) -> bytes:

@@ -71,7 +71,7 @@ async def report(world: Any, host: Any, reason: str) -> None:
     await world.sync()
 
 
-@pytest.mark.parametrize("ip_family", ["ipv4", pytest.param("ipv6", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("ip_family", ["ipv4", pytest.param("ipv6", marks=pytest.mark.release)])
 async def test_two_of_three_nodes_are_cut_from_each_other(world):
     first, second, third = world.hosts
     await make_ready(world, *world.hosts)
@@ -87,8 +87,8 @@ async def test_two_of_three_nodes_are_cut_from_each_other(world):
     await until(lambda: is_healthy(first), "the self-test passes")  # IPv6 must discover its neighbour again
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("ip_family", ["ipv4", pytest.param("dual", marks=pytest.mark.slow), "ipv6"])
+@pytest.mark.release
+@pytest.mark.parametrize("ip_family", ["ipv4", pytest.param("dual", marks=pytest.mark.release), "ipv6"])
 async def test_large_packets_are_lost_between_two_of_three_nodes(world, ip_family):
     first, second, third = world.hosts
     await make_ready(world, *world.hosts)
@@ -107,7 +107,7 @@ async def test_large_packets_are_lost_between_two_of_three_nodes(world, ip_famil
         await until(lambda host=host: is_healthy(host), "the self-test passes")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ip_family", ["dual"])
 async def test_no_mtu_is_suggested_that_is_too_small_for_ipv6(world):
     await make_ready(world, *world.hosts)
@@ -115,7 +115,7 @@ async def test_no_mtu_is_suggested_that_is_too_small_for_ipv6(world):
     assert (await world.hosts[0].network.self_test()).fix == "raise the network's MTU to 1500"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_jumbo_frames_on_one_node_of_a_bridge(world):
     jumbo, second, _ = world.hosts
     await make_ready(world, *world.hosts)
@@ -136,7 +136,7 @@ async def test_jumbo_frames_on_one_node_of_a_bridge(world):
     assert await is_healthy(jumbo)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_closed_port_is_reported_only_by_its_node(world):
     first, closed, _ = world.hosts
     await make_ready(world, *world.hosts)
@@ -148,7 +148,7 @@ async def test_a_closed_port_is_reported_only_by_its_node(world):
     assert await is_healthy(first)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_nat_is_the_cause_on_both_ends(world):
     first, hidden, _ = world.hosts
     await make_ready(world, *world.hosts)
@@ -165,7 +165,7 @@ async def test_nat_is_the_cause_on_both_ends(world):
         assert "8472" not in fix
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_unrelated_fault_of_the_other_node_does_not_hide_a_broken_path(world):
     first, second, _ = world.hosts
     await make_ready(world, *world.hosts)
@@ -174,7 +174,7 @@ async def test_an_unrelated_fault_of_the_other_node_does_not_hide_a_broken_path(
     assert not await is_healthy(first)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_direction_of_a_loss_is_named(world):
     first, closed, _ = world.hosts
     await make_ready(world, *world.hosts)
@@ -185,7 +185,7 @@ async def test_the_direction_of_a_loss_is_named(world):
     assert "allow UDP port 8472 from node-1 to node-2 " in (await first.network.self_test(paths)).fix
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_node_that_is_not_ready_is_no_fault_of_the_others(world):
     first, dead, limited = world.hosts
     await make_ready(world, first)
@@ -196,7 +196,7 @@ async def test_a_node_that_is_not_ready_is_no_fault_of_the_others(world):
     assert (problem.is_own, problem.paths) == (False, (FailedPath("node-3", True, 1250),))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_nodes_pass_that_ignore_pings_or_whose_agent_has_stopped(world):
     first, deaf, stopped = world.hosts
     await make_ready(world, *world.hosts)

@@ -112,7 +112,7 @@ async def project(bare_world, tmp_path):
             await host.network.stop(leave_pods=False)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_each_pod_asks_its_own_servers_and_still_resolves_its_project(project):
     world = project.world
     peer = await project.container("peer", host=1)
@@ -137,7 +137,7 @@ async def test_loopback_is_the_pods_own_and_never_the_nodes(project):
         assert await project.lookup(pihole) == await project.lookup(pihole, tcp=True) == OF_POD
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("annotations", "refusal"), [({}, "SERVFAIL"), ({INTERNAL_NETWORK: "true"}, "NXDOMAIN")])
 async def test_a_query_reaches_only_what_the_pods_policies_allow(project, annotations, refusal):
     world = project.world
@@ -160,7 +160,7 @@ async def test_a_query_reaches_only_what_the_pods_policies_allow(project, annota
         assert not asked
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_server_that_forwards_back_is_asked_once_and_then_the_next_one(project):
     world = project.world
     peer = await project.container("peer", host=1)
@@ -175,7 +175,7 @@ async def test_a_server_that_forwards_back_is_asked_once_and_then_the_next_one(p
         assert [name.lower() for name in asked].count(f"{OUTSIDE}.") == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_restarted_agent_keeps_the_servers_before_it_attaches_the_pod(project, tmp_path):
     world = project.world
     host = world.hosts[0]

@@ -74,7 +74,7 @@ async def test_other_source_addresses_need_an_administrators_permission(world):
     assert await accepted() == [client, router.address], "after a restart, before the pods are attached again"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_new_pod_cannot_take_a_neighbours_mac_address_and_leaves_no_rules(world):
     host, cluster = world.hosts[0], PolicedPods(world)
     await cluster.sync()
@@ -89,7 +89,7 @@ async def test_a_new_pod_cannot_take_a_neighbours_mac_address_and_leaves_no_rule
     assert mac not in world.ip("netns", "exec", host.netns, "nft", "list table bridge steersman")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_in_a_lab_pods_reach_load_balancers_but_exchange_no_loopback_packets(world):
     host, cluster = world.hosts[0], PolicedPods(world)
@@ -115,7 +115,7 @@ async def test_in_a_lab_pods_reach_load_balancers_but_exchange_no_loopback_packe
             assert (await world.in_netns(client.netns, tcp, "127.77.0.9", 80))[0] == "server"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_a_kernel_that_refuses_the_table_runs_pods_and_is_reported(unowned_tables, world, monkeypatch):
     refused = Table(guards.BRIDGE_TABLE, {}, {"set": "no_such_type"}, optional=True)

@@ -73,7 +73,7 @@ async def test_pods_hosts_and_clients_outside_reach_every_endpoint(world):
             await world.in_netns(client.netns, tcp, SERVICE, 80)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_client_stays_with_its_endpoint_where_it_is_asked_for(world):
     first, second = world.hosts
     pods, client = [await world.pod(first), await world.pod(second)], await world.pod(first)
@@ -89,7 +89,7 @@ async def test_a_client_stays_with_its_endpoint_where_it_is_asked_for(world):
             assert await answers(world, client.netns, SERVICE, 80, times=2) == {only.name}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("world", [mode for mode in MODES if mode != "userspace"], indirect=True)
 async def test_a_connection_outlives_the_agent_and_its_endpoints_readiness(world):
     host = world.hosts[0]
@@ -111,7 +111,7 @@ async def test_a_connection_outlives_the_agent_and_its_endpoints_readiness(world
             assert receiver.recv(1) == b"x"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_agent_may_start_again_in_another_mode(world):
     host = world.hosts[0]
     pod, client = await world.pod(host), await world.pod(host)

@@ -63,7 +63,7 @@ async def test_a_host_that_is_no_node_reaches_only_published_ports_until_its_ran
         assert await world.in_netns(pod.netns, tcp, OUTSIDER, 9000) == ["outside", first.address]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_tunnel_accepts_a_host_only_while_it_is_a_node(world):
     first, _, third = world.hosts
     pod, client = await world.pod(first), await world.pod(third)
@@ -79,7 +79,7 @@ async def test_the_tunnel_accepts_a_host_only_while_it_is_a_node(world):
     assert await arrivals(world, pod, senders) == {b"tunnel"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_pod_cannot_use_its_nodes_address_to_reach_another_nodes_tunnel_port(world):
     first, second, _ = world.hosts
     pod = await world.pod(first)
@@ -117,7 +117,7 @@ async def test_a_node_without_wireguard_refuses_and_sends_no_clear_text(world, m
     assert await first.network.self_test() is None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_allowed_range_does_not_skip_the_rules_after_the_source_check(world):
     first = world.hosts[0]
     pod = await world.pod(first)

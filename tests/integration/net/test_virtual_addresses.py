@@ -99,7 +99,7 @@ async def test_the_address_follows_its_service_on_any_port_and_shows_the_clients
         assert await host.network.repair(links=False) == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_replicas_and_pods_outside_compose_see_real_sources(project):
     world = project.world
     client = await project.container("web", world.hosts[0])
@@ -111,7 +111,7 @@ async def test_replicas_and_pods_outside_compose_see_real_sources(project):
             assert await world.in_netns(client.netns, tcp, server.address, 8000) == ["server", client.address]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_policies_see_the_real_source(project):
     world = project.world
     web = await project.container("web", world.hosts[0])
@@ -125,7 +125,7 @@ async def test_policies_see_the_real_source(project):
                 assert await project.reaches(client, project.address("web")) == (allowed == "proxy")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_datagrams_between_fixed_ports_reach_the_replacement_of_the_pod_that_spoke_first(project):
     """What the server sends counts as a reply to the old pod, until that conntrack entry is deleted."""
     world = project.world
@@ -162,7 +162,7 @@ async def test_dockers_resolver_answers_a_bare_name_and_leaves_port_53_to_the_po
         assert (await world.in_netns(proxy.netns, udp, "127.0.0.1", 53))[0] == "pihole"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.dns(1)
 async def test_the_resolver_does_not_open_a_pods_loopback_to_its_node(project):
     world = project.world

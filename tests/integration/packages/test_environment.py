@@ -40,7 +40,7 @@ def test_the_namespace_flag_overrides_the_variable(package, monkeypatch, tmp_pat
     assert f"namespace: {namespace}\n" in package("template", "chart", *flags).stdout
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("variables", "error"),
     [
@@ -62,7 +62,7 @@ def test_a_variable_has_the_same_effect_as_with_helm(server, package, helm_path,
     assert (ours.exit_code, error in ours.stderr) == (1 if error else 0, True), ours.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_server_a_ca_and_a_token_need_no_configuration(control, server, package, monkeypatch, tmp_path):  # noqa: F811
     (tmp_path / "STEERSMAN_CONFIG").unlink()
     monkeypatch.setenv("HELM_KUBEAPISERVER", server)

@@ -28,7 +28,7 @@ def client(control, tmp_path):  # noqa: F811
         yield client
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_each_command_prints_its_recorded_json(client, package):
     for command, expected in recorded("releases.yaml").items():
         text = json.dumps(package(*shlex.split(command.replace("CHART", CHART)), "-n", "web", "-o", "json").json)
@@ -38,7 +38,7 @@ def test_each_command_prints_its_recorded_json(client, package):
         assert json.loads(text) == expected, command
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_helm_inherits_files_and_signals_but_no_other_name(client, package, helm_path, tmp_path, monkeypatch):
     (tmp_path / "helm4").symlink_to(helm_path)
     (tmp_path / "tmp").mkdir()

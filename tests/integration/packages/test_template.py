@@ -43,7 +43,7 @@ def test_lint_sees_integers_as_helm_does_and_names_a_missing_chart(package, char
     assert "[ERROR]" in package("lint", chart / "absent").stdout
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_library_charts_and_missing_dependencies_are_refused(package, chart):
     shutil.move(chart / "charts/cache", chart.parent)
     metadata = (chart / "Chart.yaml").read_text().replace("condition:", "repository: 'file://../cache', condition:")
@@ -66,7 +66,7 @@ class PrivateRepository(SimpleHTTPRequestHandler):
             self.send_error(401)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_private_repository_gets_the_stored_credentials(package, helm_path, tmp_path, monkeypatch):
     subprocess.run([helm_path, "package", SAMPLE, "--destination", tmp_path], check=True)
     subprocess.run([helm_path, "repo", "index", tmp_path], check=True)

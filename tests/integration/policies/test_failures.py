@@ -76,7 +76,7 @@ def test_an_agent_can_remove_its_pod_and_the_owner_can_repair_the_policy(cluster
     client.patch("nodes", "node-1", {"metadata": {"labels": {"a": "c"}}})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_policy_apply_replaces_a_policy_that_hangs_while_controllers_retry(cluster, tmp_path):
     install(cluster, HANGS)
     for name in "abcde":
@@ -105,7 +105,7 @@ def test_policy_apply_refuses_a_function_that_fails_or_would_never_be_called(clu
     assert not cluster.client.list("pythonpolicies", fields="metadata.name=wrong").items
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("source", ["import removed_module", HANGS], ids=["cannot be loaded", "hangs"])
 async def test_a_member_restarts_and_leads_although_a_policy_fails_on_everything(tmp_path, source):
     site = InProcessCluster(tmp_path, 1)

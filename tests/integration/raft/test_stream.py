@@ -85,7 +85,7 @@ async def test_other_connections_are_passed_on_by_the_event_loop_of_a_member(raf
         assert await asyncio.to_thread(run) == sent
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_connection_lasts_while_the_other_end_lives_and_no_longer(raft_lab: Lab, monkeypatch) -> None:
     monkeypatch.setattr(stream, "IDLE_TIMEOUT_S", 3)
     tls, accepted = raft_lab.authority.issue("system:member:control-1", "control-1"), asyncio.Queue()

@@ -82,7 +82,7 @@ async def test_pages_want_a_name(cluster, folder, page):
     assert (await audited(folder, answer.headers["Audit-Id"]))["user"]["username"] == "system:anonymous"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_methods_that_nobody_knows_are_refused_and_counted_as_one(cluster, rest):
     for method in ("BREW", "PROPFIND", "TRACE", "LOCK"):
         with_method = await rest.raw(f"{method} /api/v1/pods HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".encode())

@@ -97,7 +97,7 @@ async def measured(prometheus: str, tmp_path_factory: Any) -> AsyncIterator[Any]
         yield one
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_each_metric_is_discovered(measured: Any) -> None:
     rest = measured.rest()
     for version in ("v1beta1", "v1beta2"):
@@ -205,7 +205,7 @@ async def test_without_a_prometheus_the_groups_are_not_there(rest: Any) -> None:
     assert not {"custom.metrics.k8s.io", "external.metrics.k8s.io"} & groups
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_prometheus_that_is_dead_is_no_list_of_nothing(tmp_path_factory: Any) -> None:
     folder: Path = tmp_path_factory.mktemp("dead")
     (port,) = free_ports(1)

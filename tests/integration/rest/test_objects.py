@@ -171,7 +171,7 @@ async def test_tables_and_metadata_alone(rest: Any, place: str) -> None:
     assert all(item["kind"] == "PartialObjectMetadata" for item in many["items"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_table_of_many_rows_is_whole(rest: Any, place: str) -> None:
     names = [f"many-{number:03}" for number in range(600)]
     for start in range(0, len(names), 50):

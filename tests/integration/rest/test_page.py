@@ -31,7 +31,7 @@ CONTAINERS = [{"name": "app", "image": "app:v1"}]
 NOBODY = 65534
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_page_follows_the_cluster_and_shows_it_as_it_was(rest: Rest, place: str, opened: Open) -> None:
     async with opened() as page:
         await page.get_by_role("link", name="Workloads").click()
@@ -63,7 +63,7 @@ async def test_the_page_follows_the_cluster_and_shows_it_as_it_was(rest: Rest, p
         await link.wait_for(state="detached")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_recent_change_counts_the_other_writes_of_its_command(opened: Open) -> None:
     change = {"text": "admin created Service a", "time": "2020-01-01T00:00:00Z", "findings": [{"text": "b"}] * 11}
     async with opened() as page:
@@ -72,7 +72,7 @@ async def test_a_recent_change_counts_the_other_writes_of_its_command(opened: Op
         assert "and 11 more" in await page.get_by_role("listitem").filter(has_text="created Service a").inner_text()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_pods_status_and_requests_include_its_sidecars(rest: Rest, place: str, opened: Open) -> None:
     sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always", "resources": {"requests": {"cpu": "2"}}}
     spec = {"containers": CONTAINERS, "initContainers": [sidecar], "imagePullSecrets": [{"name": "login"}]}
@@ -90,7 +90,7 @@ async def test_a_pods_status_and_requests_include_its_sidecars(rest: Rest, place
             assert await page.evaluate(read_pod, f"{place.rpartition('/')[2]}/{name}") == [2, 2, True]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_user_sees_what_they_may_and_why_not_the_rest(rest: Rest, place: str, opened: Open) -> None:
     namespace = place.rpartition("/")[2]
     group = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings"
@@ -132,7 +132,7 @@ async def test_a_member_serves_the_page_to_who_has_a_token(rest: Rest, place: st
         assert await page.get_by_role("button", name="Delete").count() == 0  # actions need `steer ui`
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_objects_are_shown_as_yaml_that_says_the_same(opened: Open) -> None:
     document = {
         "text": [
@@ -195,7 +195,7 @@ async def test_a_read_only_dashboard_needs_the_code_and_allows_no_change(cluster
             assert (await send(method, path, key))[0] == 403, path
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_edit_keeps_others_changes_and_refuses_to_overwrite_them(rest: Rest, place: str, opened: Open) -> None:
     async def set_elsewhere(**data: str) -> None:
         stored = (await rest.get(path)).json
@@ -228,7 +228,7 @@ async def test_an_edit_keeps_others_changes_and_refuses_to_overwrite_them(rest: 
         assert (await rest.get(path)).json["data"] == {"mine": "new", "theirs": "b"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_search_finds_a_secret_whose_values_show_only_on_request(rest: Rest, place: str, opened: Open) -> None:
     password = "pässwörd🚀"
     encoded = base64.b64encode(password.encode()).decode()
@@ -246,7 +246,7 @@ async def test_search_finds_a_secret_whose_values_show_only_on_request(rest: Res
         assert encoded not in await page.content()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_cronjob_with_the_longest_name_runs_now_and_that_is_undone(
     rest: Rest, place: str, opened: Open
 ) -> None:
@@ -285,7 +285,7 @@ async def tab_to_and_press(page: Page, selector: str) -> None:
     raise AssertionError(f"Tab does not reach {selector}")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_problem_is_fixed_with_the_keyboard_alone(rest: Rest, place: str, opened: Open) -> None:
     await rest.made(
         f"{place}/pods", {"metadata": {"name": "a", "labels": {"app": "web"}}, "spec": {"containers": CONTAINERS}}
@@ -307,7 +307,7 @@ async def test_a_problem_is_fixed_with_the_keyboard_alone(rest: Rest, place: str
         assert (await rest.get(f"{place}/services/typo")).json["spec"]["selector"] == {"app": "web"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_every_view_shows_the_health_that_the_member_judges(rest: Rest, place: str, opened: Open) -> None:
     apps = f"/apis/apps/v1/{place.removeprefix('/api/v1/')}"
     for name, replicas in (("stopped", 0), ("refused", 1)):
@@ -325,7 +325,7 @@ async def test_every_view_shows_the_health_that_the_member_judges(rest: Rest, pl
                 await entry.get_by_role("img", name=label, exact=True).wait_for()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_measured_problem_marks_its_service(rest: Rest, place: str, opened: Open) -> None:
     namespace = place.rpartition("/")[2]
     spec = {"type": "ExternalName", "externalName": "example.com"}
@@ -356,7 +356,7 @@ async def test_the_dashboard_asks_why_without_sending_requests(rest: Rest, place
             assert "passive=true" in request.url
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_commands_run_with_the_users_own_permissions(opened: Open) -> None:
     async def add_user(page: Page) -> None:
         await page.evaluate(GO, "users")
@@ -464,7 +464,7 @@ async def test_no_second_request_of_a_connection_gets_past_the_proxy(cluster: In
     assert b"NamespaceList" not in received
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_steer_ui_prints_an_address_until_it_is_interrupted(
     cluster: InProcessCluster, rest: Rest, tmp_path: Path
 ) -> None:

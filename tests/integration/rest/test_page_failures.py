@@ -12,7 +12,7 @@ from tests.integration.rest.dashboard import GO, Open
 from tests.integration.served import InProcessCluster
 from tests.support.patience import until
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 SETTINGS = "/api/v1/namespaces/default/configmaps/settings"
 

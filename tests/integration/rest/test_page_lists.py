@@ -13,7 +13,7 @@ from tests.integration.served import Rest
 from tests.support.browser import CUT_TEXTS
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 LONG_NAME = "kube-prometheus-stack-kube-state-metrics-with-a-suffix"
 CONTAINERS = [{"name": "app", "image": "registry.example.test/kube-state-metrics/kube-state-metrics:v2.13.0"}]

@@ -23,7 +23,7 @@ from tests.integration.rest.dashboard import GO, Open
 from tests.integration.served import InProcessCluster, Rest
 from tests.support.browser import AXE, SERIOUS_VIOLATIONS
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 AUTOSCALERS = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
 PAGE = "object/autoscaling/v2/horizontalpodautoscalers/default/web"

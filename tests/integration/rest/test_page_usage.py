@@ -18,7 +18,7 @@ from steersman_common import prometheusconnection
 from tests.integration.rest.dashboard import GO, Open
 from tests.integration.served import InProcessCluster, Rest
 
-pytestmark = pytest.mark.suite("dashboard")
+pytestmark = pytest.mark.release
 
 INGRESS_PAGE = "object/networking.k8s.io/v1/ingresses/default/shop"
 TRAFFIC = "/ui/api/traffic?namespace=default&name=shop"

@@ -50,7 +50,7 @@ async def test_aggregated_discovery_lists_all_at_once(rest: Any, version: str) -
     assert [item["versions"][0]["version"] for item in core["items"]] == ["v1"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_openapi_documents_are_whole_and_can_be_kept(rest: Any) -> None:
     index = (await rest.get("/openapi/v3")).json["paths"]
     for path, entry in index.items():
@@ -139,7 +139,7 @@ async def test_no_credentials_is_unauthorized_and_forbidden_gives_the_reason(clu
     assert (await alice.get("/apis")).status == 200
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_requests_are_counted_under_kubernetes_names(rest, place):
     await rest.ask("POST", f"{place}/configmaps?dryRun=All", {"metadata": {"name": "a"}})
     of = 'group="",resource="configmaps",scope="namespace",subresource="",verb'
@@ -258,7 +258,7 @@ async def test_strangers_certificates_are_refused(cluster: Any, rest: Any, tmp_p
         assert response.status == 200
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_answers_tell_whose_share_of_the_api_they_used(cluster: Any, rest: Any) -> None:
     levels = "/apis/flowcontrol.apiserver.k8s.io/v1/prioritylevelconfigurations"
     header = "X-Kubernetes-PF-PriorityLevel-UID"

@@ -4,7 +4,7 @@ import pytest
 
 from tests.integration.served import InProcessCluster, config_map
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 SESSION = {"Kubectl_Session": "5f0c", "Kubectl_Command": "kubectl apply"}
 

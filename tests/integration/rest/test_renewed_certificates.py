@@ -30,7 +30,7 @@ async def test_a_client_uses_a_certificate_that_was_renewed_on_its_disk(tmp_path
             assert (await client.list("v1/Namespace")).items
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_follower_forwards_writes_with_its_renewed_certificate(tmp_path: Path) -> None:
     async with InProcessCluster(tmp_path, 3) as cluster:
         follower = next(member for member in cluster.members if not member.leadership.is_self)
@@ -43,7 +43,7 @@ async def test_a_follower_forwards_writes_with_its_renewed_certificate(tmp_path:
         await rest.made("/api/v1/namespaces/default/configmaps", config_map("note"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_cluster_that_was_installed_with_the_clock_ahead_starts(tmp_path: Path, monkeypatch) -> None:
     clock = HostClock(FUTURE)
     monkeypatch.setattr("tests.integration.served.CLOCK", clock)

@@ -23,7 +23,7 @@ def agree_at_a_terminal(*arguments):
     main()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_claim_is_deleted_only_after_confirmation(rest, place, env):
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     await rest.made(f"{place}/persistentvolumeclaims", {"metadata": {"name": "rows"}, "spec": spec})

@@ -83,7 +83,7 @@ async def test_a_list_by_a_watch_can_be_a_table(rest: Any, place: str) -> None:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("protocols", [(), ("base64.binary.k8s.io",)])
 async def test_browsers_watch_by_websocket(rest: Any, place: str, protocols: tuple[str, ...]) -> None:
     path = f"{place}/configmaps"
@@ -147,7 +147,7 @@ async def test_a_future_revision_is_refused(rest: Any, place: str) -> None:
     assert (answer.status, answer.json["reason"]) == (504, "Timeout")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_client_that_takes_nothing_holds_nobody_up(rest: Any, cluster: Any, place: str) -> None:
     path = f"{place}/configmaps"
     reader, writer = await asyncio.open_connection("127.0.0.1", rest.port, ssl=rest.tls, limit=1 << 10)

@@ -10,7 +10,7 @@ from tests.e2e.advice import advised, filled
 from tests.e2e.diagnoses.shorthand import manifest
 from tests.interruptions import run
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 NODE = "advised"
 VOLUME = {

@@ -5,7 +5,7 @@ import json
 import pytest
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_fix_needs_permission_and_confirmation(steer):
     await steer("create deployment web --image nginx --replicas 0")
     await steer("rollout pause deployment/web")
@@ -19,7 +19,7 @@ async def test_a_fix_needs_permission_and_confirmation(steer):
     assert "Cause:   it is scaled to 0" in await steer("why deployment/web")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_fix_that_leaves_a_problem_is_an_error(steer):
     await steer("run api --image nginx --labels app=frontend")  # no node runs it
     await steer("create service clusterip frontnd --tcp 80")
@@ -37,7 +37,7 @@ async def test_the_code_of_a_cause_is_in_the_json_of_steer_and_of_rest(steer, re
     assert (await rest.get(f"/why/apis/apps/v1/namespaces/{namespace}/deployments/web")).json["code"] == "paused"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_fix_that_recreates_a_claim_advises_no_undo(steer, rest, place):
     classes = "/apis/storage.k8s.io/v1/storageclasses"
     await rest.made(classes, {"metadata": {"name": "archive"}, "provisioner": "kubernetes.io/no-provisioner"})

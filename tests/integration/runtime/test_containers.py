@@ -119,7 +119,7 @@ async def test_removal_leaves_nothing_but_the_log(bench, containerd):
         await bench.runtime.stop(container.id, 1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_containers_of_a_pod_share_its_namespaces_and_end_apart(bench):
     sandbox = await bench.sandbox()
     first = await bench.run("sleep", "100", sandbox=sandbox, container="first")
@@ -190,7 +190,7 @@ async def test_following_a_log_ends_with_the_container_and_misses_nothing(bench)
     assert await bench.text(container, tail_lines=2) == "line 5\nend"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_much_output_is_rotated_and_read_whole(bench):
     count = 500_000  # lines of about 50 bytes with their prefix: 25 MB, two rotations
     container = await bench.run("seq", "1", str(count))

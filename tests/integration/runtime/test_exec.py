@@ -39,7 +39,7 @@ async def test_standard_input_is_read_to_its_end(bench, container):
     assert out.split()[0] == hashlib.md5(data).hexdigest()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_much_output_waits_for_its_reader(bench, container):
     async with await bench.runtime.exec(container.id, ["sh", "-c", "head -c 20000000 /dev/zero"]) as process:
         out, _, code = await collect(process)
@@ -87,7 +87,7 @@ async def test_closing_spares_another_process_that_has_the_same_id(bench, contai
     assert await other.wait() == -signal.SIGTERM
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("call", ["Exec", "Start", "Wait", "CloseIO", "Kill", "DeleteProcess"])
 async def test_cancellation_during_a_call_to_containerd_leaves_nothing(bench, container, call, monkeypatch):
     async def run_briefly():
@@ -110,7 +110,7 @@ async def test_cancellation_during_a_call_to_containerd_leaves_nothing(bench, co
         assert "sleep 2000" not in (await collect(listing))[0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_child_that_keeps_the_output_open_holds_nobody_up(bench, container):
     async with await bench.runtime.exec(container.id, ["sh", "-c", "sleep 1000 & echo started"]) as process:
         async with asyncio.timeout(PATIENCE_S):

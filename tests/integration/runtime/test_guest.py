@@ -9,7 +9,7 @@ from steersman_node.metrics.host import Host
 from steersman_node.runtime.interface import Resources, RuntimeFailure
 from steersman_node.runtime.oci.cgroups import container_path
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest")]
 
 
 def test_the_host_check_reports_the_missing_controller():

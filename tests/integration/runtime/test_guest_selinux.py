@@ -13,7 +13,7 @@ import pytest
 from steersman_node.runtime.interface import Mount, RuntimeFailure, Security
 from steersman_node.runtime.oci import selinux
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest")]
 
 CATEGORIES = [f"c{number}" for number in range(selinux.CATEGORIES)]
 HOST = "(system_u system_r kernel_t ((s0) (s0)))"

@@ -16,7 +16,7 @@ from steersman_node.runtime.interface import Mount, Resources, RuntimeFailure, S
 ROOT = Path("/sys/fs/cgroup")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("users", ["the host's", "its own"])
 async def test_containers_of_a_pod_may_share_their_processes_and_outlive_each_other(bench, containerd, users):
     bench.directory.chmod(0o700)

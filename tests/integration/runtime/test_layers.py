@@ -11,7 +11,7 @@ from steersman_node.runtime.containers import layers
 from steersman_node.runtime.interface import Image
 from tests.support.patience import PATIENCE_S
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 COUNT = ("sh", "-c", "echo run >>/runs; grep -c run /runs")
 

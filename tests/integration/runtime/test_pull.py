@@ -55,7 +55,7 @@ async def test_of_an_index_the_image_for_this_machine_is_taken(bench, registry):
         await bench.runtime.pull("arm:1")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_images_are_found_again_and_survive_garbage_collection(bench, registry, containerd):
     image = await bench.runtime.pull("busybox")
     await bench.again()
@@ -69,7 +69,7 @@ async def test_images_are_found_again_and_survive_garbage_collection(bench, regi
     assert await bench.output_of("echo", "still here") == "still here\n"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_image_that_was_removed_behind_our_back_is_pulled_again(bench, registry, containerd):
     files = [*images.busybox_files(), images.File("/removed", b"x")]
     images.push(images.build([files], command=("cat", "/removed")), registry, "library/removed", "1")
@@ -111,7 +111,7 @@ async def test_an_unchanged_tag_costs_one_head_request(bench, mock):
     assert [request.method for request in mock.requests] == ["HEAD"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_index_inside_an_index_is_followed_and_found_again_after_a_restart(bench, mock, containerd):
     built = noisy_image("nested")
     inner = index_of((built.manifest, f"linux/{images.ARCHITECTURE}"))
@@ -154,7 +154,7 @@ async def test_the_data_of_a_failed_pull_can_be_discarded(bench, mock):
     assert [request.offset for request in mock.asked("GET", "blobs")] == [0, 0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("stage", ["downloading", "unpacking"])
 async def test_a_pull_that_runs_out_of_space_leaves_nothing(bench, mock, containerd, stage):
     def snapshots():
@@ -175,7 +175,7 @@ async def test_a_pull_that_runs_out_of_space_leaves_nothing(bench, mock, contain
     assert not await bench.runtime.discard_unfinished_pulls()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_pull_ends_with_its_last_caller_and_frees_its_slot(bench, mock):
     slow = [noisy_image(f"slow-{number}") for number in range(PULLS_AT_ONCE)]
     names = [mock.add(built.digest[-12:], built) for built in slow]
@@ -242,7 +242,7 @@ def pull_top_layer_first(bench, mock, monkeypatch):
     return pull
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_layer_that_is_unpacked_ahead_deletes_and_replaces_files(
     bench, containerd, pull_top_layer_first, monkeypatch
 ):
@@ -258,7 +258,7 @@ async def test_a_layer_that_is_unpacked_ahead_deletes_and_replaces_files(
     assert output == "./changed\n./kept\noldnew"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_directory_that_a_layer_does_not_list_keeps_its_attributes(bench, pull_top_layer_first, monkeypatch):
     add = images._add_directory
     monkeypatch.setattr(images, "_add_directory", lambda *entry: entry[2] != 0o755 and add(*entry))
@@ -310,7 +310,7 @@ async def test_cached_content_is_used_only_after_the_registry_has_authorized_the
     assert {request.method for request in mock.requests} == {"HEAD"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_image_of_70_layers_starts_and_is_a_volume(bench, mock, tmp_path):
     layers = [images.busybox_files(), *([images.File(f"/data/{number}")] for number in range(69))]
     image = await bench.runtime.pull(mock.add("deep", images.build(layers, command=("sh",), volumes=("/data",))))

@@ -54,7 +54,7 @@ async def test_an_exit_that_no_agent_saw_is_found_with_code_and_output(bench):
     assert all_numbers == list(range(1, all_numbers[-1] + 1))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_exit_is_remembered_by_later_agents(bench):
     container = await bench.ended("sh", "-c", "exit 4")
     await bench.again()
@@ -62,7 +62,7 @@ async def test_an_exit_is_remembered_by_later_agents(bench):
     assert await bench.runtime.containers() == [container]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_much_output_while_no_agent_runs_blocks_its_writer_but_is_kept(bench):
     sandbox = await bench.sandbox()
     gate = Path(sandbox.shm) / "gate"
@@ -95,7 +95,7 @@ async def test_containerds_death_ends_no_container_and_hides_no_exit(bench, cont
     assert (await bench.runtime.stop(lives.id, PATIENCE_S)).code == 9
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_start_that_a_crash_cut_off_leaves_nothing(bench, containerd):
     spec = await bench.spec("sleep", "1000")
     runtime = bench.runtime._creator
@@ -113,7 +113,7 @@ async def test_a_start_that_a_crash_cut_off_leaves_nothing(bench, containerd):
     assert (await bench.runtime.start_container(spec)).running
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_what_containerd_makes_for_an_agent_that_died_is_removed_though_it_comes_late(
     bench, containerd, monkeypatch
 ):
@@ -130,7 +130,7 @@ async def test_what_containerd_makes_for_an_agent_that_died_is_removed_though_it
     await until(lambda: containerd.ctr("containers", "ls", "-q").stdout == "" and containerd.layers() == [])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_cancelled_start_is_finished_and_removed_with_its_pod(bench, containerd):
     spec = await bench.spec("sleep", "1000")
     starting = asyncio.create_task(bench.runtime.start_container(spec))
@@ -143,7 +143,7 @@ async def test_a_cancelled_start_is_finished_and_removed_with_its_pod(bench, con
     assert containerd.ctr("containers", "ls", "-q").stdout == ""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_containers_that_end_at_once_are_all_reported(bench):
     entropy = SystemEntropy()
     events = bench.runtime.events()
@@ -155,7 +155,7 @@ async def test_containers_that_end_at_once_are_all_reported(bench):
     assert ended == {container.id for container in started}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_container_starts_though_the_last_one_of_its_pod_ends_at_that_moment(bench):
     sandbox = await bench.sandbox()
     for number in range(5):

@@ -64,7 +64,7 @@ async def test_an_image_in_the_cluster_hides_the_public_one_even_if_the_node_has
     assert not await node.is_outdated(name)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("status", [None, 403, 503], ids=["silence", "403", "503"])
 async def test_only_not_found_leads_to_the_public_registry(registries, monkeypatch, status):
     monkeypatch.setattr(clusterimages, "FIND_S", 0.2)
@@ -76,7 +76,7 @@ async def test_only_not_found_leads_to_the_public_registry(registries, monkeypat
     assert "steer cluster status" in pull_advice(caught.value.cause, registries.name, "node-1")[1].command
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_one_silent_member_does_not_fail_a_pull(registries, monkeypatch):
     monkeypatch.setattr(clusterimages, "NEXT_MEMBER_S", 0.01)
     registries.load(OWN)
@@ -91,7 +91,7 @@ async def test_one_silent_member_does_not_fail_a_pull(registries, monkeypatch):
     assert (await (await registries.node()).pull(registries.name)).digest == OWN.digest
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_policy_never_reads_only_the_clusters_registry(registries):
     node = await registries.node()
     with pytest.raises(RuntimeFailure) as caught:
@@ -102,7 +102,7 @@ async def test_the_policy_never_reads_only_the_clusters_registry(registries):
     assert registries.public.requests == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_platform_that_the_cluster_lacks_is_pulled_by_digest_but_not_by_tag(registries):
     index = index_of((OWN.manifest, "linux/s390x"), (REAL.manifest, f"linux/{ARCHITECTURE}"))
     registries.load(index, OWN)
@@ -115,7 +115,7 @@ async def test_a_platform_that_the_cluster_lacks_is_pulled_by_digest_but_not_by_
     assert (await node.pull(f"{registries.name}@{index.digest}")).id == REAL.config.digest
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_stand_in_is_used_only_while_the_real_image_is_out_of_reach(registries, monkeypatch):
     monkeypatch.setattr(pull, "UNREACHABLE_S", 0.0)
     registries.load(SUBSTITUTE)
@@ -148,7 +148,7 @@ async def test_a_refusal_of_the_public_registry_is_not_covered_by_the_stand_in(r
     assert "rate limit" in str(pull_advice(caught.value.cause, registries.name, "node-1")[0])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_offline_node_uses_stand_ins_at_once_and_blocks_nothing(registries, monkeypatch):
     monkeypatch.setattr(client, "BACKOFF_S", (0.001,) * len(client.BACKOFF_S))
     node = await registries.node(offline=True)
@@ -165,7 +165,7 @@ async def test_an_offline_node_uses_stand_ins_at_once_and_blocks_nothing(registr
     assert f"steer image pull {name}" in pull_advice(caught.value.cause, name, "node-1")[1].command
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_lookups_share_a_connection_until_the_certificate_changes(registries):
     node, member, clients = await registries.node(), registries.members[0], []
     contexts = [registries.certificates.client()]

@@ -71,7 +71,7 @@ async def cadvisor_metrics(bench) -> dict[str, float]:
     return {sample.name: sample.value for sample in samples if sample.labels.get("container") == "main"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_cpu_time_is_within_a_tenth_of_the_process_time(bench):
     container = await bench.run("sh", "-c", "echo ready; while :; do :; done")
     await bench.printed(container, "ready")
@@ -86,7 +86,7 @@ async def test_cpu_time_is_within_a_tenth_of_the_process_time(bench):
     assert samples.node.window_cpu_ns / 1e9 > 0.9 * used_s, "the node's time includes that of its containers"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_memory_includes_what_the_process_has_allocated(bench):
     allocated = 24 * MIB
     await idle_container(bench, f"TEXT=$(head -c {allocated} /dev/zero | tr '\\0' x)")

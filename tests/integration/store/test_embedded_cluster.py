@@ -179,7 +179,7 @@ def fill(folder) -> None:
                 chunk = chunk[: len(chunk) // 2]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_on_full_disks_everything_can_be_removed_and_writes_go_on_when_there_is_room(
     small_disks: ReplicatedStores,
 ) -> None:

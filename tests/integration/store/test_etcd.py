@@ -208,7 +208,7 @@ async def test_leadership_is_handed_over_at_a_stop_without_waiting_for_the_lease
     await followed(etcd, address, EtcdStore.stop)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.usefixtures("passing")
 async def test_leadership_is_taken_over_when_the_lease_of_a_dead_leader_is_over(
     etcd: EtcdServers, address: EtcdAddress
@@ -294,7 +294,7 @@ async def test_secrets_are_ciphertext_in_etcd(etcd: EtcdServers, address: EtcdAd
     await store.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_writes_ride_over_the_loss_of_any_etcd_member(three_etcds: EtcdServers) -> None:
     etcd = three_etcds
     store = await opened(etcd, etcd.address())
@@ -328,7 +328,7 @@ async def test_writes_ride_over_the_loss_of_any_etcd_member(three_etcds: EtcdSer
     await store.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_silent_etcd_member_is_left_for_another(three_etcds: EtcdServers) -> None:
     etcd = three_etcds
     store = await opened(etcd, etcd.address())
@@ -353,7 +353,7 @@ async def test_a_silent_etcd_member_is_left_for_another(three_etcds: EtcdServers
     await store.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_watch_that_falls_silent_without_an_error_is_noticed_though_nobody_reads(
     store: EtcdStore, other: EtcdStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -396,7 +396,7 @@ async def test_a_watch_that_begins_as_its_etcd_is_given_up_does_not_wait_for_eve
         await client.close()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.usefixtures("passing")
 async def test_a_member_whose_etcd_stands_still_learns_elsewhere_that_it_may_lead(three_etcds: EtcdServers) -> None:
     etcd = three_etcds
@@ -417,7 +417,7 @@ async def test_a_member_whose_etcd_stands_still_learns_elsewhere_that_it_may_lea
 
 
 @pytest.mark.usefixtures("passing")
-@pytest.mark.slow
+@pytest.mark.release
 async def test_without_a_majority_of_etcd_nothing_is_acknowledged(three_etcds: EtcdServers) -> None:
     etcd = three_etcds
     store = await opened(etcd, etcd.address())
@@ -441,7 +441,7 @@ async def test_without_a_majority_of_etcd_nothing_is_acknowledged(three_etcds: E
     await store.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_after_a_rotation_nothing_in_etcd_needs_the_old_key_and_no_value_changed(
     three_etcds: EtcdServers,
 ) -> None:

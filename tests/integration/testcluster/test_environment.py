@@ -9,7 +9,7 @@ import pytest
 
 from steersman import kubeconfig
 from steersman.testing import local_cluster
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 COLLECTIONS = ROOT / ".tools/ansible/usr/lib/python3/dist-packages"
 MERGED_OR_NOT = pytest.mark.parametrize("merged", [False, True], ids=["alone", "merged with os.environ"])
@@ -72,7 +72,7 @@ def test_terraform_gets_the_kubeconfig_although_it_ignores_the_usual_variable(cl
     assert cluster.env["KUBE_CONFIG_PATH"] == str(cluster.kubeconfig)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_command_removes_a_pods_variables(leading_elsewhere):
     """A program may take their mere presence as a sign that it runs in a pod."""
     command = [sys.executable, "-m", "steersman_cli", "test-cluster", "--nodes=0", "--", "env"]
@@ -80,7 +80,7 @@ def test_the_command_removes_a_pods_variables(leading_elsewhere):
     assert "KUBERNETES_SERVICE_" not in subprocess.check_output(command, text=True)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_ansible_changes_only_the_test_cluster(cluster, other, leading_elsewhere, tmp_path):
     task = {"kubernetes.core.k8s": {"api_version": "v1", "kind": "Namespace", "name": "from-ansible"}}
     (tmp_path / "play.json").write_text(json.dumps([{"hosts": "localhost", "gather_facts": False, "tasks": [task]}]))

@@ -17,7 +17,7 @@ from steersman import config, kubeconfig
 from steersman.testing import local_cluster
 from steersman_cli import main
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")]
+pytestmark = [pytest.mark.release, pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")]
 
 PAGE = (Path(__file__).parents[3] / "docs/guides/steer.md").read_text()
 GUIDE = PAGE.partition("## Differences from kubectl")[2].partition("\n## ")[0]

@@ -6,7 +6,7 @@ import pytest
 
 from steersman.testing import local_cluster, simulated_cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "one"}, "data": {"key": "value"}}
 

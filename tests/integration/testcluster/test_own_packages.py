@@ -27,7 +27,7 @@ print(control.OWNER, node.OWNER, sys.path == path)
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("first_line", ["import control", ""])
 def test_controllers_are_simulated_beside_a_package_named_control(tmp_path, first_line):
     for name in ("control", "node"):

@@ -144,7 +144,7 @@ def test_the_client_alone_says_what_to_install(tmp_path: Path):
     assert "only the client is installed: run `pip install .`" in run_pytest(tmp_path, tests)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_tilde_in_the_kubeconfigs_path_is_the_home_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     output = run_pytest(tmp_path, TESTS, "--steersman-kubeconfig=~/missing", "-x")
@@ -200,7 +200,7 @@ STRICT_TESTS = """
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_with_warnings_as_errors_only_a_tests_own_unused_rule_fails_it(tmp_path: Path):
     output = run_pytest(tmp_path, STRICT_TESTS, "-W", "error")
     errors = [line.split()[1] for line in output.splitlines() if line.startswith("ERROR ")]

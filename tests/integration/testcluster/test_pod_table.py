@@ -35,7 +35,7 @@ def test_a_simulated_pod_is_resized(cluster, scenario):
     getattr(podtable.Resizes(cluster.client, "default"), scenario)()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_pods_in_simulated_time_have_the_same_statuses():
     with simulated_cluster(nodes=1) as cluster:
         podtable.create_all(cluster.client, "default")
@@ -45,7 +45,7 @@ def test_pods_in_simulated_time_have_the_same_statuses():
             assert (name, podtable.observe(cluster.client, "default", name, without_events)) == (name, without_events)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_probes_wait_for_their_delays_with_the_setting():
     with local_cluster(probe_delays=True) as cluster:
         short = {"readinessProbe": {"exec": {"command": ["true"]}, "initialDelaySeconds": 1}}

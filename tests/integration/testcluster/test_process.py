@@ -48,7 +48,7 @@ def test_a_cluster_and_its_directory_go_when_the_parent_is_killed(parent: tuple[
         wait_until(lambda: not kubeconfig.parent.exists() and not is_listening(server), "the end of the cluster")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_command_gets_the_cluster_and_an_interrupt_and_leaves_no_file(tmp_path: Path):
     script = 'trap "exit 7" INT; "$@" get namespace default -o name; while sleep 0.1; do :; done'
     environment = os.environ | {"HOME": str(tmp_path), "TMPDIR": str(tmp_path), "KUBECONFIG": str(tmp_path / "mine")}

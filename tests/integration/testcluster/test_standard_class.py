@@ -38,7 +38,7 @@ def test_a_reset_brings_the_placeholder_back(cluster: Cluster):
     assert is_placeholder(cluster.client.get("storageclasses", "standard"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_undo_brings_the_placeholder_back(cluster: Cluster):
     created = cluster.client.create(OWN)
     assert cluster.client.undo(int(created["metadata"]["resourceVersion"])).done

@@ -163,7 +163,7 @@ def assert_undo_restores(cluster: Cluster, steer: Steer, preparations: list[str]
 UNSCHEDULABLE = """--overrides '{"spec": {"nodeSelector": {"no": "node"}}}'"""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("preparations", "command"),
     [
@@ -260,7 +260,7 @@ def repeat_first_write(monkeypatch: pytest.MonkeyPatch, method: str) -> list[obj
     return lost
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("lose", [lose_first_reply, repeat_first_write])
 @pytest.mark.parametrize(
     ("method", "command"),
@@ -279,7 +279,7 @@ def test_a_command_is_one_change_if_its_first_write_is_repeated(
     assert lost
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("preparations", "command"),
     [
@@ -302,7 +302,7 @@ def test_undo_restores_a_project_of_several_services(
     assert_undo_restores(cluster, steer, preparations, command)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_release_can_be_repeated_after_its_undo(cluster: Cluster, steer: Steer) -> None:
     steer(UP)
     steer(UP_CHANGED)

@@ -53,7 +53,7 @@ def test_a_used_rule_is_not_reported_when_its_annotation_gets_another_rule(clust
     assert not cluster._take_unused_rules()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_command_reports_unused_rules_and_simulated_pods(tmp_path):
     (tmp_path / "pod.json").write_text(json.dumps(pod("{container: typo, exitCode: 0}")))
     steer = Path(sys.executable).with_name("steer")
@@ -69,13 +69,13 @@ def test_the_command_reports_unused_rules_and_simulated_pods(tmp_path):
     assert "These pods are simulated: default/web" in ran.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_cluster_in_simulated_time_says_that_it_has_no_rules():
     with pytest.warns(UserWarning, match="pods/web matched no container"), simulated_cluster(nodes=1) as cluster:
         cluster.client.create(pod("{exitCode: 1}"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_example_fails_without_its_binding(tmp_path):
     shutil.copytree(EXAMPLE, tmp_path, dirs_exist_ok=True)
     *others, binding = (tmp_path / "rbac.yaml").read_text().split("---\n")

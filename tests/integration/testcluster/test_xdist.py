@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.testclusters import run_pytest
 
-pytestmark = pytest.mark.suite("test-clusters")
+pytestmark = [pytest.mark.release, pytest.mark.needs("helm4")]
 
 
 def test_each_xdist_worker_has_its_own_cluster_and_explains_its_failure(tmp_path: Path):

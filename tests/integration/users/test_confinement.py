@@ -170,7 +170,7 @@ async def test_the_upgrade_check_demands_a_choice_for_an_existing_user(steer, ad
         assert not await listed()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_clusters_default_level_stays_and_an_exempt_namespace_is_refused(steer, tmp_path, monkeypatch):
     levels = {"defaults": {"enforce": "restricted"}, "exemptions": {"namespaces": ["kube-public"]}}
     (tmp_path / "levels.json").write_text(json.dumps({"kind": "PodSecurityConfiguration"} | levels))

@@ -81,7 +81,7 @@ async def test_revoking_ends_only_that_users_streams_of_a_shared_connection(site
         assert (await client.ask("GET", CONFIG_MAPS, authorization="Bearer uma-token")).status == 401
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_removing_a_role_binding_ends_only_the_watches_that_depended_on_it(site: Any, steer: Any) -> None:
     site.keep("wes", (await steer("user", "add", "wes", "-n", "shop", "--role", "edit")).out)
     await steer("create", "rolebinding", "wes-views", "-n", "shop", "--clusterrole", "view", "--user", "wes")
@@ -106,7 +106,7 @@ async def test_removing_a_role_binding_ends_only_the_watches_that_depended_on_it
             pass
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_adding_a_revoked_user_again_revives_no_old_certificate_or_role(site: Any, steer: Any) -> None:
     files.create_user(site.folder, site.folder / "ca", "cleo", ["system:masters"], CLOCK)
     site.keep("cleo-1", (await steer("user", "add", "cleo", "-n", "shop", "--role", "admin")).out)
@@ -119,7 +119,7 @@ async def test_adding_a_revoked_user_again_revives_no_old_certificate_or_role(si
     assert (await listed(steer, "cleo"))["roles"] == ["shop/view"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_one_certificate_or_all_but_one_can_be_revoked(site: Any, steer: Any) -> None:
     files.create_user(site.folder, site.folder / "ca", "dana", [], CLOCK)
     for name in ("dana-1", "dana-2"):
@@ -148,7 +148,7 @@ async def test_a_token_is_revoked_with_its_user_until_the_user_is_added_again(si
     await site.everywhere("", 200, Authorization="Bearer tom-token")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("words", "problem"),
     [
@@ -179,7 +179,7 @@ async def test_adding_a_user_needs_the_permission_to_impersonate_that_user(site:
     assert "cannot impersonate" in refused.err
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_deleted_node_loses_the_api_the_registry_and_renewal(site: Any, steer: Any) -> None:
     key, request = new_key("gone")
     (site.folder / "gone.key").write_bytes(key)
@@ -198,7 +198,7 @@ async def test_a_deleted_node_loses_the_api_the_registry_and_renewal(site: Any, 
                 await client.transport.unary("NodeGateway", "Renew", node_pb2.RenewRequest(csr_pem=request))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_member_that_was_down_refuses_its_first_request(site: Any, steer: Any, tmp_path: Path) -> None:
     await steer("user", "add", "gil", "--file", tmp_path / "gil")
     assert (tmp_path / "gil").stat().st_mode & 0o777 == 0o600

@@ -300,7 +300,7 @@ def converting(
 needs_release = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("cuts_power", [False, True], ids=["kill", "power cut"])
 @pytest.mark.parametrize("next_agent", [start_agent, pytest.param(start_released_agent, marks=needs_release)])
 def test_pods_get_the_newest_data_wherever_the_agent_stops(

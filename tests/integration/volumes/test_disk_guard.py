@@ -50,7 +50,7 @@ async def measure(host: GuardedNode) -> None:
         await host.guard.measure_afresh(host.parent.stat().st_dev)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("threshold", [THRESHOLD, 0], ids=["threshold", "no threshold"])
 async def test_a_fast_writer_is_held_before_it_costs_a_pod_or_the_trash(host: GuardedNode, threshold: int) -> None:
     host.thresholds = threshold, 0
@@ -74,7 +74,7 @@ async def test_a_held_job_is_not_ready_and_continues_when_its_claim_is_expanded(
     assert worker.local.containers["main"].restart_count == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("cure", ["room", "deleted files"])
 async def test_a_hold_ends_by_itself(host: GuardedNode, cure: str) -> None:
     await hold_runaway(host)
@@ -86,7 +86,7 @@ async def test_a_hold_ends_by_itself(host: GuardedNode, cure: str) -> None:
     await host.writes_on("app")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_replicated_claim_that_outgrows_its_size_is_held(host: GuardedNode) -> None:
     if reason := layouts.BtrfsImage.unsupported_reason():
         pytest.skip(reason)
@@ -96,7 +96,7 @@ async def test_a_replicated_claim_that_outgrows_its_size_is_held(host: GuardedNo
     await until(lambda: host.state("app") == HELD and host.is_frozen("app"), "the writer is held")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("layout", [layouts.Directory, layouts.BtrfsImage])
 async def test_only_an_expansion_within_the_disk_ends_a_hold_and_it_needs_no_report(
     host: GuardedNode, layout: type[layouts.Layout]
@@ -119,7 +119,7 @@ async def test_only_an_expansion_within_the_disk_ends_a_hold_and_it_needs_no_rep
     await host.writes_on("app")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_new_container_waits_for_the_end_of_the_hold(host: GuardedNode) -> None:
     await hold_runaway(host)
     worker = await host.pod("second", "app")
@@ -129,7 +129,7 @@ async def test_a_new_container_waits_for_the_end_of_the_hold(host: GuardedNode) 
     await until(lambda: host.state("second") == "running", "it starts")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_hold_outlasts_the_agent(host: GuardedNode) -> None:
     await hold_runaway(host)
     await until(lambda: b"pod" in (host.notes / freezing.HELD_NOTE).read_bytes(), "the hold is noted")
@@ -152,7 +152,7 @@ async def test_an_agent_without_holds_resumes_a_held_container(host: GuardedNode
     await host.writes_on("app")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_new_agent_resumes_a_container_whose_hold_it_does_not_know(host: GuardedNode) -> None:
     await hold_runaway(host)
     host.claim("app", "500Mi")
@@ -164,7 +164,7 @@ async def test_a_new_agent_resumes_a_container_whose_hold_it_does_not_know(host:
     await until(lambda: host.state("app") == "running", "its status follows")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("size", "mode"), [("900Mi", ""), ("1Mi", local.WATCHED)], ids=["within size", "no limit"])
 async def test_a_growing_claim_that_keeps_its_limit_is_not_held(host: GuardedNode, size: str, mode: str) -> None:
     host.claim("app", size, mode=mode)
@@ -184,7 +184,7 @@ async def test_a_claim_that_no_longer_grows_is_not_held_when_another_program_fil
     assert not host.node.host.held_volumes
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_writer_of_empty_files_is_held_before_the_inodes_run_out(host: GuardedNode) -> None:
     host.claim("app", "1Mi")
     await host.writer("app", 0, 0.0005)
@@ -204,7 +204,7 @@ async def test_no_files_are_counted_while_the_disk_has_room(host: GuardedNode, m
     assert await until(lambda: counted) == [path]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_trash_waits_for_a_count_but_not_forever(host: GuardedNode, monkeypatch: pytest.MonkeyPatch) -> None:
     hanging = threading.Event()
     monkeypatch.setattr(claimgrowth, "tree_size", lambda _path: hanging.wait() and (0, 0))
@@ -252,7 +252,7 @@ def assert_no_file_is_lost(host: GuardedNode, file_size: int) -> None:
     (host.parent / "rest").unlink()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("filler", ["itself, slowly", "itself, fast", "another program"])
 async def test_a_sparse_image_loses_no_file_to_a_disk_that_fills(host: GuardedNode, filler: str) -> None:
     image = layouts.Ext4Image(host.claim("app", "4Gi", layouts.Ext4Image))
@@ -289,7 +289,7 @@ async def test_preallocated_space_in_an_image_counts_only_as_far_as_it_may_be_wr
     assert image.unwritten() == 5 * MIB
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_trash_is_erased_to_keep_a_sparse_image_running(host: GuardedNode) -> None:
     rows = host.trash(300)
     host.claim("app", "4Gi", layouts.Ext4Image)

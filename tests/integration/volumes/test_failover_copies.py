@@ -91,7 +91,7 @@ def test_a_stream_that_is_cut_anywhere_changes_nothing(pair: tuple[Side, Side]) 
         copies.receive(keeper.volume(), offer, TIME, [stream])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_either_node_is_killed_at_each_step_of_a_round(
     pair: tuple[Side, Side], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -108,7 +108,7 @@ def test_either_node_is_killed_at_each_step_of_a_round(
     assert step > 5
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_node_is_killed_at_each_step_of_a_promotion(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     for step in count():
         source, keeper = pair_in(disk.folder / str(step))
@@ -143,7 +143,7 @@ def test_a_failed_promotion_is_reported_and_tried_again(
     assert (keeper.mount("second") / "rows").read_bytes() == ROWS
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_move_swaps_the_roles_although_the_old_node_is_killed(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     for step in count():
         source, keeper = pair_in(disk.folder / str(step))
@@ -202,7 +202,7 @@ def test_a_copy_is_kept_if_its_volume(disk: Disk, pair: tuple[Side, Side], event
     assert (keeper.orphans(), keeper.copied_rows()) == ([rows], b"older")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_volume_can_be_rewritten_whole_beside_its_snapshot(disk: Disk) -> None:
     source, keeper = Side(disk.folder, "a"), Side(disk.folder, "b")
     (source.mount(size="128Mi") / "rows").touch()
@@ -232,7 +232,7 @@ def test_deleted_snapshots_give_their_space_back_without_the_kernels_timer(pair:
     wait_until(lambda: free(source.path) > before + 8 * MIB, "the snapshot's space is free")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_volume_that_was_completely_full_continues_after_a_deletion(pair: tuple[Side, Side]) -> None:
     source, keeper = pair
     assert fill(source.path / "large") < 256 * MIB
@@ -247,7 +247,7 @@ def test_a_volume_that_was_completely_full_continues_after_a_deletion(pair: tupl
     assert keeper.copied_rows() == rows
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_full_database_with_scattered_writes_keeps_its_snapshots(disk: Disk) -> None:
     """Each extent of the first version stays for its last page. The image is large enough for its overhead not to help."""
     source, keeper, pages = Side(disk.folder, "a"), Side(disk.folder, "b"), random.Random(1)

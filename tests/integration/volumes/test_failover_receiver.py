@@ -139,7 +139,7 @@ def test_a_copy_with_another_sector_size_is_replaced_when_its_streams_fail(node:
     assert (node.keeper.copied_rows(), node.problems[-1]) == (b"third", "")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_node_is_killed_at_each_step_of_replacing_an_image(node: VolumeNode, monkeypatch) -> None:
     source, keeper = node.source, node.keeper
     for step in count():

@@ -22,7 +22,7 @@ from steersman_node.volumes.trash import erasure
 from tests.integration.volumes.conftest import MIB, Disk, fill
 from tests.integration.volumes.transfers import Frame, Start, TransferHost
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest")]
 
 MKFS = {"ext4": ("-O", "quota,project"), "xfs": ()}
 

@@ -62,7 +62,7 @@ def unallocated_below(claim: Claim, end: int) -> list[range]:
         return [hole for hole in holes.find(image.fileno()) if hole.start < end]
 
 
-@pytest.mark.parametrize("make_disk", [ext4_disk, pytest.param(xfs_disk, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("make_disk", [ext4_disk, pytest.param(xfs_disk, marks=pytest.mark.release)])
 def test_a_volume_that_fills_its_disk_loses_nothing(disk: Disk, make_disk) -> None:
     node = Node(make_disk(disk, 1024))
     hog = leave_free(node, 400 * MIB)
@@ -78,7 +78,7 @@ def test_a_volume_that_fills_its_disk_loses_nothing(disk: Disk, make_disk) -> No
     assert claim.lost() == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("mebibytes", [1024, 4096])
 def test_a_disk_that_another_program_fills_at_once_costs_no_write(disk: Disk, mebibytes: int) -> None:
     node = Node(ext4_disk(disk, mebibytes))
@@ -99,7 +99,7 @@ def test_the_margin_lasts_while_the_agent_is_down_and_the_disk_is_full(disk: Dis
     assert claim.lost() == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_writer_passes_the_margin_while_the_agent_is_down(disk: Disk) -> None:
     node = Node(ext4_disk(disk, 4096))
     claim = node.claim()
@@ -110,7 +110,7 @@ def test_a_writer_passes_the_margin_while_the_agent_is_down(disk: Disk) -> None:
     assert claim.lost() == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_shrunk_volume_stays_safe_while_the_agent_is_down(disk: Disk) -> None:
     node = Node(ext4_disk(disk, 600))
     claim = node.claim()
@@ -119,7 +119,7 @@ def test_a_shrunk_volume_stays_safe_while_the_agent_is_down(disk: Disk) -> None:
     assert claim.lost() == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_burst_gets_no_error_on_a_disk_below_its_floor(disk: Disk) -> None:
     node = Node(ext4_disk(disk, 8192))
     claim = node.claim()
@@ -210,7 +210,7 @@ def test_a_shrunk_volume_keeps_its_capacity_and_its_snapshots_and_can_be_expande
     assert btrfs.file_system_size(claim.layout.image) == btrfs.image_size(2 * GIB)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_deleting_files_makes_room_on_a_full_disk_although_a_snapshot_has_them(disk: Disk) -> None:
     node = Node(ext4_disk(disk, 600))
     claim = node.claim()
@@ -316,7 +316,7 @@ def test_the_last_superblock_of_an_expanded_volume_is_allocated(disk: Disk) -> N
             assert not any(btrfschunks.LAST_SUPERBLOCK.start in hole for hole in holes.find(image.fileno()))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_deleted_files_give_their_space_back(disk: Disk) -> None:
     node = Node(ext4_disk(disk, 4096))
     claim = node.claim()
@@ -438,7 +438,7 @@ def test_an_agent_of_0_9_0_resizes_a_shrunk_volume_up(disk: Disk, is_mounted: bo
     assert claim.lost() == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_loop_follows_the_nodes_volumes(disk: Disk) -> None:
     node = Node(ext4_disk(disk, 4096))
     keeper = MarginKeeper(NODE, node.volumes, node.room, SystemClock(), lambda seconds: asyncio.sleep(seconds / 20))
@@ -454,7 +454,7 @@ async def test_the_loop_follows_the_nodes_volumes(disk: Disk) -> None:
         loop.cancel()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_small_files_fill_a_shrunk_volume_and_can_be_deleted_beside_a_snapshot(disk: Disk) -> None:
     """Btrfs is known for turning read-only when its metadata runs out of space."""
     node = Node(ext4_disk(disk, 600))

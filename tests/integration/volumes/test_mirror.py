@@ -86,7 +86,7 @@ def complete(copy: Mirror) -> None:
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("kind", ["the test's disk", "tmpfs", "xfs", "btrfs"])
-@pytest.mark.slow
+@pytest.mark.release
 def test_generated_changes_during_live_passes(host: TransferHost, tmp_path: Path, kind: str, seed: int) -> None:
     """The writer acts between any two files of a pass, so it replaces files and parents that have been listed."""
     original, target = directories_on(kind, host, tmp_path)
@@ -162,7 +162,7 @@ def test_the_last_pass_reads_only_changed_files_and_writes_only_their_changes(
     assert describe(target) == describe(original)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_acl_that_is_removed_after_a_live_pass_on_xfs(host: TransferHost, tmp_path: Path) -> None:
     original, target = directories_on("xfs", host, tmp_path)
     os.setxattr(original, "system.posix_acl_access", writer.ACL)
@@ -208,7 +208,7 @@ def test_live_passes_are_repeated_while_they_shrink(costs: list[int], passes: in
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("layout", ["directory", "ext4", "replicated"])
 @pytest.mark.parametrize("purpose", ["clone", "backup"])
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_copy_of_a_running_pod_is_from_the_moment_of_its_pause(
     host: TransferHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, purpose: str, layout: str, seed: int
 ) -> None:

@@ -133,7 +133,7 @@ def test_the_journal_is_kept_if_the_disk_fills_during_its_replay(
     run("e2fsck", "-f", "-n", str(crashed.image))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_file_system_with_errors_is_checked_only_when_the_disk_has_space(disk: Disk, crashed: Crashed) -> None:
     unmount(disk.plugin.set_up(crashed.use), crashed.image)
     run("debugfs", "-w", "-R", "set_super_value error_count 1", str(crashed.image))
@@ -144,7 +144,7 @@ def test_a_file_system_with_errors_is_checked_only_when_the_disk_has_space(disk:
     assert rows_in(disk.plugin.set_up(crashed.use)) == ROWS
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_check_does_no_damage_if_the_disk_fills_meanwhile(
     disk: Disk, crashed: Crashed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -157,14 +157,14 @@ def test_a_check_does_no_damage_if_the_disk_fills_meanwhile(
     run("e2fsck", "-f", "-n", str(crashed.image))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_clean_volume_is_mounted_on_a_full_disk(disk: Disk, crashed: Crashed) -> None:
     unmount(disk.plugin.set_up(crashed.use), crashed.image)
     fill(crashed.hog)
     assert rows_in(disk.plugin.set_up(crashed.use)) == ROWS
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_volume_that_a_container_still_mounts_is_mounted_again_on_a_full_disk(disk: Disk, crashed: Crashed) -> None:
     place = disk.plugin.set_up(crashed.use)
     with (place / "0/row").open():
@@ -173,7 +173,7 @@ def test_a_volume_that_a_container_still_mounts_is_mounted_again_on_a_full_disk(
         assert rows_in(disk.plugin.set_up(crashed.use)) == ROWS
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_reserved_volume_is_recovered_on_a_full_disk(disk: Disk) -> None:
     small_disk(disk, 64)
     reserved = crash(disk, disk.sparse_image("16Mi"))
@@ -182,7 +182,7 @@ def test_a_reserved_volume_is_recovered_on_a_full_disk(disk: Disk) -> None:
     assert rows_in(disk.plugin.set_up(reserved.use)) == ROWS
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_file_system_is_not_resized_if_the_disk_has_filled_since_the_decision(disk: Disk, crashed: Crashed) -> None:
     unmount(disk.plugin.set_up(crashed.use), crashed.image)
     size = crashed.image.stat().st_size
@@ -200,7 +200,7 @@ def test_a_file_system_is_not_resized_if_the_disk_has_filled_since_the_decision(
     assert superblock.read(crashed.image).is_clean
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_btrfs_log_is_replayed_only_when_the_disk_has_space(disk: Disk) -> None:
     if reason := layouts.BtrfsImage.unsupported_reason():
         pytest.skip(reason)
@@ -231,7 +231,7 @@ def test_a_btrfs_log_is_replayed_only_when_the_disk_has_space(disk: Disk) -> Non
     assert (place / "row").read_text() == "kept"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("size", ["2Gi", "60Mi"], ids=["with a backup superblock", "without one"])
 def test_the_manual_repairs_an_image_that_e2fsck_has_damaged_on_a_full_disk(disk: Disk, size: str) -> None:
     """Versions up to 0.8.0 ran this e2fsck. When a write fails, it can leave the superblock with a wrong checksum."""
@@ -256,7 +256,7 @@ def test_the_manual_repairs_an_image_that_e2fsck_has_damaged_on_a_full_disk(disk
     assert (kept.st_ino, kept.st_mtime_ns) == (original.st_ino, original.st_mtime_ns)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_damage_in_a_cleanly_unmounted_image_names_the_image_and_the_manual(disk: Disk, crashed: Crashed) -> None:
     unmount(disk.plugin.set_up(crashed.use), crashed.image)
     with crashed.image.open("r+b") as file:

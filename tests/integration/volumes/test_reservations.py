@@ -162,7 +162,7 @@ def test_a_backup_is_consistent_if_the_data_fits_although_deleted_data_does_not(
                 assert copy.execute("select count(*) from t").fetchone() == (2,)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_backup_of_a_reserved_block_volume_needs_only_what_was_written(disk: Disk) -> None:
     host = host_on(disk, "ext4")
     volume = with_rows(host, "block", "128Mi")
@@ -179,7 +179,7 @@ def test_a_reserved_volume_whose_data_does_not_fit_is_read_live(disk: Disk) -> N
         assert sources.paths == [provisioned.path_of(volume)]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_clone_without_the_deleted_data_passes_e2fsck(disk: Disk) -> None:
     """The volume has several block groups, fragmented free space, and a deleted file that is still open."""
     host = host_on(disk, "ext4")
@@ -206,7 +206,7 @@ def test_a_clone_without_the_deleted_data_passes_e2fsck(disk: Disk) -> None:
     run("e2fsck", "-fn", str(image))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_all_blocks_are_copied_if_a_bitmap_is_damaged(tmp_path: Path) -> None:
     (files := tmp_path / "files").mkdir()
     (files / "rows").write_bytes(ROWS)

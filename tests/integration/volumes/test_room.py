@@ -190,7 +190,7 @@ async def test_holes_and_hard_links_take_no_room(host: Host, tmp_path: Path) -> 
     assert await Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive).refusal() == ""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_overwrite_leaves_room_for_the_data_that_it_replaces(host: Host) -> None:
     host.trashed.clear()
     volume = host.volume(NAME, "directory")
@@ -200,7 +200,7 @@ async def test_an_overwrite_leaves_room_for_the_data_that_it_replaces(host: Host
     assert host.file_in(volume).read_text() == "newer"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ends", [0, 1], ids=["unpacking", "waiting to swap"])
 async def test_a_stalled_restore_gives_way_to_a_pod_before_the_trash_does(host: Host, ends: int) -> None:
     transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT")

@@ -134,7 +134,7 @@ async def test_the_copy_that_an_interrupted_move_leaves_is_listed_as_orphaned(ho
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_archive_that_does_not_fit_leaves_no_volume(host: TransferHost) -> None:
     source = host.document(1, watched=True)
     shell(host.mount(source), "head -c 24M /dev/urandom >rows")
@@ -157,7 +157,7 @@ async def test_a_shared_volume_is_read_live_and_restored_as_a_directory(host: Tr
     assert shell(Path(target["spec"]["hostPath"]["path"]), "cat rows; stat -c %a .") == "saved\n777\n"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_copy_of_a_very_deep_directory_is_deleted(host: TransferHost) -> None:
     document = host.document(1, watched=True)
     place = host.mount(document)
@@ -238,7 +238,7 @@ def test_a_copy_fails_if_it_exceeds_the_limit_or_its_freezer_is_killed(host: Tra
     accepts_writes(place)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("watched", [False, True], ids=["image", "directory"])
 async def test_paths_beyond_the_kernels_limit_survive(host: TransferHost, watched: bool) -> None:
     source, target = host.document(1, watched=watched), host.document(2)

@@ -70,7 +70,7 @@ def test_public_images_are_pulled_through_redirects(world: World, tmp_path: Path
     }
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_unknown_repository_looks_like_a_private_one(world: World, tmp_path: Path) -> None:
     assert "denied" in pull(world, tmp_path, "docker.io/acme/unknown")
     assert "denied" in pull(world, tmp_path, "docker.io/acme/private")

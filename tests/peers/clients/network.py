@@ -13,7 +13,7 @@ from typing import Any
 from bench.peers.host import network_of
 from steersman_lab import balancer, network
 from steersman_lab.topology import REST_PORT
-from tests.check.runs import ENDS_WITH_PARENT
+from tests.check.machine import ENDS_WITH_PARENT
 from tests.differential.engine.client import Cluster, Response
 from tests.e2e.raised import Lab, eventually
 from tests.peers.clients.programs import Program

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.check.runs import ENDS_WITH_PARENT
+from tests.check.machine import ENDS_WITH_PARENT
 from tests.support import toolchains
 
 HERE = Path(__file__).parent

@@ -11,7 +11,7 @@ from tests.support import toolchains
 from tests.support.manual import ROOT
 
 pytestmark = [
-    pytest.mark.suite("envtest"),
+    pytest.mark.release,
     pytest.mark.needs("go"),
     pytest.mark.timeout(3600),  # a test may include a first build
 ]

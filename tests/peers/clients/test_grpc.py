@@ -20,7 +20,7 @@ from tests.support import toolchains
 from tests.support.manual import ROOT, blocks
 
 pytestmark = [
-    pytest.mark.suite("grpc"),
+    pytest.mark.release,
     pytest.mark.needs("go", "maven", "buf", "grpcurl"),
     pytest.mark.timeout(1800),  # a test may include a first build
 ]

@@ -28,7 +28,7 @@ from tests.peers.clients.programs import BUILDS, LIBRARIES, LINTERS, Program
 from tests.peers.clients.scenario import LOG, PAGE, SERVER, Scenario, define_widgets, prepare
 
 pytestmark = [
-    pytest.mark.suite("libraries"),
+    pytest.mark.release,
     pytest.mark.needs("go", "maven", "node", "kube-apiserver"),
     pytest.mark.timeout(3600),  # the first test includes the builds
 ]

@@ -15,7 +15,7 @@ from pathlib import Path
 import yaml
 
 from steersman.document import Document
-from tests.check.runs import ENDS_WITH_PARENT
+from tests.check.machine import ENDS_WITH_PARENT
 from tests.differential.engine.client import Cluster
 from tests.peers.gitops.manifests import DEFINITIONS, definition
 from tests.support.patience import wait_until

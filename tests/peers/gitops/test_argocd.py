@@ -19,7 +19,7 @@ from tests.peers.gitops.argocd import ArgoCD
 from tests.peers.gitops.manifests import config_map, deployment, widget, widgets
 from tests.support.patience import wait_until
 
-pytestmark = [pytest.mark.suite("gitops"), pytest.mark.needs("argocd")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("argocd")]
 
 CONNECTION_LIMIT = 500  # Argo CD's default. Over HTTP/1.1, each watch takes one connection.
 NAMESPACES = ("shop", "drift", "chart", "upgrade", *(f"team-{number}" for number in range(10)))

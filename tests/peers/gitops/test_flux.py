@@ -16,7 +16,7 @@ from tests.peers.gitops.manifests import config_map, deployment, widget, widgets
 from tests.support.toolchains import build_go
 
 pytestmark = [
-    pytest.mark.suite("gitops"),
+    pytest.mark.release,
     pytest.mark.needs("go"),
     pytest.mark.timeout(3600),  # the first test includes the build
 ]

@@ -21,7 +21,7 @@ from steersman.testing import Cluster, local_cluster
 from steersman_control.ingress.gateway.definitions import CONTROLLER, GROUP
 from tests.support.patience import wait_until
 
-pytestmark = [pytest.mark.suite("gitops"), pytest.mark.needs("go")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("go")]
 
 RELEASES = ("v1.0.0", "v1.1.0", "v1.2.1", "v1.3.0", "v1.4.1", "v1.5.1", "v1.6.3")
 ALL_BUNDLES = [(release, channel) for release in RELEASES for channel in ("standard", "experimental")]

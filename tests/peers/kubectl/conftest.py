@@ -22,9 +22,6 @@ from tests.peers.kubectl.versions import chosen
 
 SCENARIOS = Path(__file__).parent / "scenarios"
 
-if os.geteuid() != 0:
-    collect_ignore_glob = ["test_*"]
-
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "kubectl" in metafunc.fixturenames:
@@ -35,7 +32,9 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
                 kubectl,
                 scenario,
                 id=f"{scenario.relative_to(SCENARIOS).with_suffix('')}-{kubectl}",
-                marks=[pytest.mark.slow] if is_slow_with_kubectl(scenario, is_newest=kubectl == versions[-1]) else [],
+                marks=[pytest.mark.release]
+                if is_slow_with_kubectl(scenario, is_newest=kubectl == versions[-1])
+                else [],
             )
             for kubectl in versions
             for scenario in sorted(SCENARIOS.glob("**/*.txt"))

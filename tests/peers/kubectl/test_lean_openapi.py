@@ -11,7 +11,7 @@ from tests.peers.kubectl import leanpatches
 from tests.peers.kubectl.versions import ROOT, found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_examples_get_the_same_patches_from_both_documents():
     kubectl = found()[-1]
     if "{}.{}".format(*kubectl.version) not in openapi_lean.COMPARED:

@@ -20,7 +20,7 @@ LIKE = (1, 33)  # where versions of kubectl differ, it does as this one
 
 @pytest.mark.parametrize(
     "scenario",
-    [pytest.param(name, marks=[] if name in SAMPLE_WITH_STEER else [pytest.mark.slow]) for name in WITH_STEER],
+    [pytest.param(name, marks=[] if name in SAMPLE_WITH_STEER else [pytest.mark.release]) for name in WITH_STEER],
 )
 def test_the_terminal_shows_the_same(lab: Lab, scenario: str, tmp_path: Path) -> None:
     (path,) = (Path(__file__).parent / "scenarios").glob(f"*/{scenario}.txt")

@@ -13,9 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from tests.check.parts import CORES, NEEDS_PRIVILEGES, RESUME, ROOT, is_privileged, say
-from tests.check.results import Content
-from tests.check.steps import Step
+from tests.check.machine import CORES, NEEDS_PRIVILEGES, ROOT, is_privileged, say, source_files
 from tests.peers.upstream import cluster, expected, ginkgo, journal, specs
 from tests.peers.upstream.report import Report
 from tests.peers.upstream.running import BrokenClusterError, Ended, run_specs
@@ -45,7 +43,6 @@ def parse(argv: Sequence[str]) -> argparse.Namespace:
     parser.add_argument(
         "--resume",
         action="store_true",
-        default=RESUME in os.environ,
         help="skip the specs that had their expected outcome on the same content",
     )
     parser.add_argument("--remaining", action="store_true", help="like --resume, but also after the content changed")
@@ -56,9 +53,9 @@ def content_key(programs: Path) -> str:
     """Return a digest of what can affect a spec's outcome: what affects any lab test, and the user's programs."""
     for name in [name for name in os.environ if name.startswith("STEERSMAN_KUBERNETES_")]:
         del os.environ[name]  # they only select specs
-    step = Step("kubernetes", (), environment={"STEERSMAN_OFFLINE": "1"}, servers=True)
+    source = [(file, (ROOT / file).stat().st_mtime_ns) for file in source_files()]
     files = [(file.name, file.stat().st_size, file.stat().st_mtime_ns) for file in sorted(programs.rglob("*"))]
-    return hashlib.sha256(f"{Content().key(step)} {files}".encode()).hexdigest()[:32]
+    return hashlib.sha256(f"{source} {files}".encode()).hexdigest()[:32]
 
 
 def run(options: argparse.Namespace, selected: Sequence[Spec], entries: expected.Expected) -> Report:

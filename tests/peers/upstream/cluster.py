@@ -17,7 +17,7 @@ from steersman import config
 from steersman.document import Document
 from steersman_lab import registry_images
 from steersman_lab.topology import REST_PORT, SWITCH_ADDRESS
-from tests.check.parts import say
+from tests.check.machine import say
 from tests.e2e import labs
 from tests.e2e.raised import STEER, Lab, eventually, pod
 from tests.peers.upstream import ginkgo, standins

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from tests.check.runs import ENDS_WITH_PARENT
+from tests.check.machine import ENDS_WITH_PARENT
 from tests.peers.upstream.expected import Outcome
 from tests.peers.upstream.specs import SERIAL, Spec
 

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from tests.check.outcomes import OUTCOMES
 from tests.peers.upstream import ginkgo
 from tests.peers.upstream.expected import Expected, Outcome
 from tests.peers.upstream.running import Ended
 from tests.peers.upstream.specs import Spec, set_of
 
+OUTCOMES: Final = "STEERSMAN_TEST_OUTCOMES"
 COLUMNS: Final = ("passed", "skipped", "listed", "unexpected", "not run")
 
 
@@ -81,7 +81,7 @@ class Report:
 
 
 def _tell_check(**fields: str | int) -> None:
-    """Write a line as the pytest plug-in in `tests.check.outcomes` does."""
+    """Write a line to the file that OUTCOMES names."""
     if path := os.environ.get(OUTCOMES):
         with Path(path).open("a") as file:
             print(json.dumps(fields), file=file)

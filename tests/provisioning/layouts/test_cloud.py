@@ -11,7 +11,7 @@ from tests.provisioning.layouts import recipes
 from tests.provisioning.layouts.layout import FIRST_PORT, REMEDY_S, Layout
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.suite("layouts"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.needs("wireguard"), pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (1, 2)
 ADDRESSES = {"172.31.0.10": "203.0.113.10", "172.31.0.11": "203.0.113.11"}
 

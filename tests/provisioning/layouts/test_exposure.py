@@ -24,7 +24,7 @@ from tests.provisioning.layouts.exposure import LOGIN_PAGE, SSH_PORT
 from tests.provisioning.layouts.layout import Layout
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.suite("host-networks"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 HOSTS = (1, 0)
 PUBLIC = "203.0.113.10"
 ROLES = ("control hosts", "nodes")

@@ -10,7 +10,7 @@ from tests.provisioning.layouts.internet import Lan
 from tests.provisioning.layouts.layout import REMEDY_S, Layout
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest"), pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest"), pytest.mark.timeout(7200)]
 HOSTS = (1, 2)
 PACKAGES = ("ufw",)
 VPS = "203.0.113.10"

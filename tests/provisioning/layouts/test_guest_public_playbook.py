@@ -8,7 +8,7 @@ from tests.provisioning.layouts import wire
 from tests.provisioning.layouts.layout import Layout
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest"), pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.unbounded, pytest.mark.needs("guest"), pytest.mark.timeout(7200)]
 HOSTS = (1, 1)
 PACKAGES = ("ufw",)
 PUBLIC = ("203.0.113.10", "203.0.113.11")

@@ -13,7 +13,7 @@ from tests.provisioning.layouts.exposure import SSH_PORT
 from tests.provisioning.layouts.layout import Layout
 from tests.provisioning.plays import PLAY_S
 
-pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3 * PLAY_S)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3 * PLAY_S)]
 HOSTS = (1, 1)
 PUBLIC = ("203.0.113.10", "203.0.113.11")
 REPOSITORY = "http://127.0.0.1:8099"

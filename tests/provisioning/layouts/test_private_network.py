@@ -10,7 +10,12 @@ from tests.provisioning.layouts import recipes
 from tests.provisioning.layouts.layout import CLUSTER_PORTS, Layout
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.suite("layouts"), pytest.mark.timeout(3600), pytest.mark.usefixtures("installed")]
+pytestmark = [
+    pytest.mark.needs("wireguard"),
+    pytest.mark.release,
+    pytest.mark.timeout(3600),
+    pytest.mark.usefixtures("installed"),
+]
 HOSTS = (1, 2)
 PACKAGES = ("ufw",)
 PUBLIC = ("203.0.113.10", "203.0.113.11", "203.0.113.12")

@@ -11,7 +11,7 @@ from tests.provisioning.layouts import recipes, wire
 from tests.provisioning.layouts.layout import CLUSTER_PORTS, Layout
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.suite("layouts"), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.needs("wireguard"), pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (1, 1)
 PACKAGES = ("ufw",)
 PUBLIC = ("203.0.113.10", "203.0.113.11")

@@ -9,7 +9,12 @@ from tests.provisioning.layouts.internet import NAMESERVERS, OUTSIDE_NAME
 from tests.provisioning.layouts.layout import REMEDY_S, Layout
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.suite("layouts"), pytest.mark.timeout(3600), pytest.mark.usefixtures("installed")]
+pytestmark = [
+    pytest.mark.needs("wireguard"),
+    pytest.mark.release,
+    pytest.mark.timeout(3600),
+    pytest.mark.usefixtures("installed"),
+]
 HOSTS = (1, 0)
 ROUTER, ADDRESS, NEIGHBOUR = "10.244.0.1", "10.244.0.10", "10.244.0.20"
 

@@ -94,7 +94,7 @@ async def test_services_join_and_leave_a_host_one_by_one(world):
     assert not (await releases.client.list("ingresses", "p")).items
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", range(8))
 @simulated
 async def test_only_a_successful_up_lets_more_clients_in(world, seed):

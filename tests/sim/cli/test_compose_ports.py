@@ -56,7 +56,7 @@ async def up_as_0_9(releases, **services):
 
 
 @pytest.mark.parametrize("order", ["stop-first", "start-first"])
-@pytest.mark.parametrize("replicas", [1, pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("replicas", [1, pytest.param(2, marks=pytest.mark.release)])
 @simulated
 async def test_a_service_keeps_its_addresses_through_releases_and_rollbacks(world, order, replicas):
     releases = await machines(world)
@@ -75,7 +75,7 @@ async def test_a_service_keeps_its_addresses_through_releases_and_rollbacks(worl
     assert await nodes(releases) == homes
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_service_fails_over_and_stays_on_its_new_node(world):
     releases = await machines(world)

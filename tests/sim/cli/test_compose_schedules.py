@@ -59,7 +59,7 @@ async def test_an_unchanged_job_makes_no_release(world):
     assert releases.said[-1] == "job/dump is up to date"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_failed_release_changes_no_job(world):
     releases = DerivedReleases(world)
@@ -68,7 +68,7 @@ async def test_a_failed_release_changes_no_job(world):
     assert await scheduled(releases) == [("1", "0 3 * * *")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_the_release_of_one_service_keeps_the_job_and_its_variables(world):
     releases = DerivedReleases(world)
@@ -80,7 +80,7 @@ async def test_the_release_of_one_service_keeps_the_job_and_its_variables(world)
     assert len(await releases.remover.objects("secrets")) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_rollback_removes_a_job_that_was_added_and_restores_one_that_was_removed(world):
     releases = DerivedReleases(world)
@@ -94,7 +94,7 @@ async def test_a_rollback_removes_a_job_that_was_added_and_restores_one_that_was
 
 
 @pytest.mark.parametrize("options", [UpOptions(), UpOptions(no_recreate=True)], ids=["up", "start"])
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_stop_ends_a_run_and_the_schedule_until_the_next_start(world, options):
     releases = DerivedReleases(world)
@@ -107,7 +107,7 @@ async def test_stop_ends_a_run_and_the_schedule_until_the_next_start(world, opti
     assert (await releases.live(), await scheduled(releases)) == ([], [("1", "0 3 * * *")])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_rollback_does_not_start_a_stopped_schedule(world):
     releases = DerivedReleases(world)
@@ -118,7 +118,7 @@ async def test_a_rollback_does_not_start_a_stopped_schedule(world):
     assert await scheduled(releases) == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_release_lets_a_run_finish(world):
     releases = DerivedReleases(world)
@@ -128,7 +128,7 @@ async def test_a_release_lets_a_run_finish(world):
     assert await releases.live() == ["1"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_down_removes_the_job_with_its_run_and_keeps_the_volume_that_a_job_mounts(world):
     releases = DerivedReleases(world)
@@ -141,7 +141,7 @@ async def test_down_removes_the_job_with_its_run_and_keeps_the_volume_that_a_job
     assert not await releases.client.list("cronjobs", "p")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_service_can_become_a_job_and_back(world):
     releases = DerivedReleases(world)

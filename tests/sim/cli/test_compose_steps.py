@@ -51,7 +51,7 @@ async def test_a_step_runs_again_only_for_a_change(world, changed, options, runs
     assert releases.starts[2:] == runs
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_rollback_runs_no_step_and_the_next_release_does(world):
     releases = DerivedReleases(world)
@@ -81,7 +81,7 @@ async def test_a_failed_step_leaves_the_running_release(world, keys):
     assert not await releases.client.list("jobs", "p")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_all_steps_run_again_after_one_has_failed(world):
     releases = DerivedReleases(world)
@@ -99,7 +99,7 @@ async def test_all_steps_run_again_after_one_has_failed(world):
     ],
     ids=["stateless", "volume", "overlap"],
 )
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_the_old_container_serves_during_pre_start_unless_it_has_a_volume(world, definition, beside):
     releases = DerivedReleases(world)
@@ -108,7 +108,7 @@ async def test_the_old_container_serves_during_pre_start_unless_it_has_a_volume(
     assert await releases.live() == [*beside, "migrates-slowly"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_the_old_container_serves_during_pre_deploy_despite_its_volume(world):
     releases = DerivedReleases(world)
@@ -118,7 +118,7 @@ async def test_the_old_container_serves_during_pre_deploy_despite_its_volume(wor
     assert await releases.live() == ["1", "migrates-slowly"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_pre_deploy_is_ended_at_its_timeout_even_if_up_would_give_up_earlier(world):
     releases = DerivedReleases(world)
@@ -128,7 +128,7 @@ async def test_pre_deploy_is_ended_at_its_timeout_even_if_up_would_give_up_earli
     assert await releases.live() == ["1"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_rollback_starts_no_container_while_a_step_has_its_volume(world, monkeypatch):
     monkeypatch.setattr(_inspection, "on_node", AsyncMock())  # a simulated node has every image
@@ -141,7 +141,7 @@ async def test_a_rollback_starts_no_container_while_a_step_has_its_volume(world,
     assert await releases.live() == ["1"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_step_that_stop_has_ended_runs_again(world):
     releases = DerivedReleases(world)
@@ -152,7 +152,7 @@ async def test_a_step_that_stop_has_ended_runs_again(world):
     assert releases.starts == [FIRST, FIRST, "web"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_step_that_the_file_has_lost_is_removed_and_is_no_orphan(world):
     releases = DerivedReleases(world)
@@ -209,7 +209,7 @@ async def test_with_overlap_the_old_container_outlives_a_broken_release_despite_
 
 
 @pytest.mark.parametrize("keys", [VOLUME | OVERLAP, {"deploy": {"update_config": {"order": "start-first"}}}])
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_container_that_excludes_its_successor_stops_first_once(world, keys):
     releases = DerivedReleases(world)

@@ -9,7 +9,7 @@ import pytest
 from steersman.client import AsyncClient
 from tests.sim.undo.world import manifest
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 MOUNT = {"name": "host-root", "mountPath": "/other"}
 APP = {"name": "app", "image": "app:1", "env": [{"name": "OWN", "value": "1"}]}

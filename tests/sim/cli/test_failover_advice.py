@@ -20,7 +20,7 @@ from steersman_storage.backup.noderecovery.survey import Claim, Group
 from tests.e2e.advice import advised
 from tests.sim.controllers.volumes import claim
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture

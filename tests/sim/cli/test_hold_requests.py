@@ -16,7 +16,7 @@ MESH_ROUTE = manifest(
     f"{GROUP}/v1/GRPCRoute", "x", spec={"parentRefs": [{"group": "", "kind": "Service", "name": "x"}]}
 )
 TYPO = HOLD_REQUESTS.removesuffix("s")
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(scope="module")

@@ -58,7 +58,7 @@ async def test_a_missing_metric_changes_nothing(scaled: Scaled, metric: dict[str
     assert {reason, "FailedComputeMetricsReplicas"} <= await scaled.event_reasons()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_dead_prometheus_keeps_pods_that_look_idle_and_not_pods_that_are_busy(scaled: Scaled) -> None:
     scaled.monitoring.dead = True
     scaled.loaded(20)
@@ -131,7 +131,7 @@ async def test_a_paused_deployment_is_scaled_all_the_same(scaled: Scaled) -> Non
     assert await scaled.replicas() == len(scaled.world.ready(app="web")) == 6
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("shared", [True, False], ids=["its work goes to the others", "its work is gone"])
 async def test_the_silence_of_a_lost_node_is_no_reason_to_scale(scaled: Scaled, shared: bool) -> None:
     if shared:
@@ -147,7 +147,7 @@ async def test_the_silence_of_a_lost_node_is_no_reason_to_scale(scaled: Scaled, 
     assert not lost & {pod.name for pod in scaled.world.ready()}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("ending", ["deleted", "an hour"])
 async def test_replaced_pods_of_a_silent_node_block_scaling_down_by_cpu(scaled: Scaled, ending: str) -> None:
     await scaled.by(CPU)
@@ -216,7 +216,7 @@ async def enable_surges(scaled: Scaled, value: str | None = None) -> None:
     await scaled.world.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("enabled", "scale_up", "replicas"),
     [
@@ -250,7 +250,7 @@ async def test_load_that_moves_to_one_pod_scales_nothing(scaled: Scaled) -> None
     assert await surge(scaled, 4 * 50, scaled.world.ready(app="web")[:1]) == 4
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("busy_s", "scales"), [(14, False), (60, True)])
 @pytest.mark.parametrize("offset_s", [1, 6, 11])
 async def test_a_start_up_spike_scales_nothing_but_lasting_load_does(scaled: Scaled, offset_s, busy_s, scales) -> None:
@@ -300,7 +300,7 @@ async def idle_at_zero(scaled: Scaled, *metrics: Any, **spec: Any) -> None:
     assert (await scaled.conditions())["ScaledToZero"][:2] == ("True", "ScaledToZero")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("others", [(), (CPU,)], ids=["alone", "with cpu"])
 async def test_a_queue_scales_to_zero_and_back(scaled: Scaled, others: tuple[Any, ...]) -> None:
     await idle_at_zero(scaled, *others)
@@ -309,7 +309,7 @@ async def test_a_queue_scales_to_zero_and_back(scaled: Scaled, others: tuple[Any
     assert (await scaled.conditions())["ScaledToZero"][:2] == ("False", "NotScaledToZero")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("started_by", ["nobody", "autoscaler", "user"])
 async def test_a_target_that_was_stopped_by_hand_stays_stopped(scaled: Scaled, started_by: str) -> None:
     if started_by == "nobody":
@@ -328,7 +328,7 @@ async def test_a_target_that_was_stopped_by_hand_stays_stopped(scaled: Scaled, s
     assert (await scaled.conditions())["ScalingActive"][:2] == ("False", "ScalingDisabled")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("outdated", [[], [{"type": "ScaledToZero", "status": "False"}]], ids=["upgrade", "rollback"])
 @pytest.mark.parametrize(("active", "reason"), [("True", "ValidMetricFound"), ("False", "FailedGetExternalMetric")])
 async def test_a_target_that_an_older_version_scaled_to_zero_starts(
@@ -340,7 +340,7 @@ async def test_a_target_that_an_older_version_scaled_to_zero_starts(
     assert await queue_has(scaled, 100) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("is_stopped", [False, True])
 async def test_a_restored_autoscaler_knows_who_chose_zero(scaled: Scaled, is_stopped: bool) -> None:
     client = scaled.world.client
@@ -355,7 +355,7 @@ async def test_a_restored_autoscaler_knows_who_chose_zero(scaled: Scaled, is_sto
     assert await queue_has(scaled, 100) == (0 if is_stopped else 1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_raising_the_minimum_starts_a_target_without_a_metric(scaled: Scaled) -> None:
     await idle_at_zero(scaled)
     scaled.monitoring.dead = True

@@ -64,7 +64,7 @@ async def test_a_rolling_update_keeps_within_surge_and_availability_in_any_order
         assert revisions == {"1": 0, "2": 0, "3": 8}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_undo_brings_the_old_replica_set_back_with_a_new_revision(world: Any) -> None:
     await three_nodes(world)
     for image in ("web:1", "web:2", "web:1"):
@@ -77,7 +77,7 @@ async def test_undo_brings_the_old_replica_set_back_with_a_new_revision(world: A
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_recreate_never_runs_two_templates_at_once(world: Any) -> None:
     await three_nodes(world)
     await world.apply(deployment(strategy={"type": "Recreate"}))
@@ -133,7 +133,7 @@ async def test_pods_of_a_lost_node_are_replaced_and_go_when_it_is_back(world: An
     assert not lost & {pod.uid for pod in world.pods()}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_nobody_is_replaced_or_taken_out_of_service_when_it_is_rather_us_who_are_cut_off(world: Any) -> None:
     await three_nodes(world)
     await world.apply(deployment(replicas=6), service())
@@ -172,7 +172,7 @@ async def test_pods_of_a_deleted_node_are_replaced(world: Any) -> None:
     assert {pod.spec.node_name for pod in world.pods()} <= {"node-1", "node-2"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("propagation", ["Background", "Foreground"])
 async def test_deleting_a_deployment_leaves_nothing(world: Any, propagation: Any) -> None:
     await three_nodes(world)
@@ -294,7 +294,7 @@ async def test_events_expire_after_an_hour(world: Any) -> None:
     assert [e.reason for e in (await world.client.list(Event)).items] == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_same_seed_gives_the_same_cluster(simulation: Any) -> None:
     states = []
     for _ in range(2):

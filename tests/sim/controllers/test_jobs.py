@@ -158,7 +158,7 @@ async def test_a_finished_job_goes_with_its_pods_when_its_time_is_over(node: Any
         await node.client.get(Job, "work")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_cron_job_makes_a_job_each_minute_and_keeps_a_short_history(node: Any) -> None:
     spec = {"schedule": "* * * * *", "jobTemplate": {"spec": {"template": TEMPLATE}}, "successfulJobsHistoryLimit": 2}
     made = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "tick"}, "spec": spec}

@@ -90,7 +90,7 @@ async def test_the_original_is_deleted_after_five_minutes_without_a_ready_replac
     assert original.uid not in undeleted(world)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", MAY_NOT_RUN_TWICE)
 async def test_other_pods_wait_for_five_minutes(world, name):
     original = await silence(world, MAY_NOT_RUN_TWICE[name])
@@ -170,7 +170,7 @@ async def test_scaling_to_zero_deletes_the_original_too(world):
     assert not undeleted(world)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_disruption_budget_does_not_block_draining_a_lost_node(world):
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web"}}
     original = await silence(world, web(), budget | {"spec": {"selector": SELECTOR, "minAvailable": 1}})

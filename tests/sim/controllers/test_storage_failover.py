@@ -135,7 +135,7 @@ STAYING = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", STAYING)
 async def test_other_pods_stay(world, name):
     original = await silence(world, *STAYING[name])

@@ -100,7 +100,7 @@ async def test_workload_is_not_stopped_if_autoscaler_status_overtakes_scale(held
     assert held.states == ["", ASLEEP, ""]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("is_metric_missing", [False, True])
 async def test_woken_workload_stays_while_requests_wait(held: Held, is_metric_missing: bool) -> None:
     await held.sleep()
@@ -114,7 +114,7 @@ async def test_woken_workload_stays_while_requests_wait(held: Held, is_metric_mi
     assert held.states == ["", ASLEEP, "", ASLEEP]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("starter", ["request", "owner"])
 async def test_stabilization_window_counts_from_start(held: Held, starter: str) -> None:
     """Otherwise `compose up` would see a new release put to sleep before it could fail."""
@@ -219,7 +219,7 @@ async def test_mark_of_a_restart_holds_for_one_generation(held: Held) -> None:
 # --- cases that users of other systems have reported ---
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_slow_pod_may_finish_starting_after_its_request_has_timed_out(held: Held) -> None:
     """knative/serving#2155."""
     await held.sleep()
@@ -245,7 +245,7 @@ async def test_request_during_the_step_to_zero_is_not_lost(held: Held) -> None:
     assert held.states == ["", ASLEEP, ""]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_request_wakes_workload_after_a_long_sleep(held: Held) -> None:
     """kedacore/http-add-on#1692."""
     await held.sleep()

@@ -20,7 +20,7 @@ from steersman_monitoring.alertmanager.configuration import SUMMARY
 from tests.integration.monitoring.promtool import RULES, check, expect, scenario
 from tests.sim.health.applications import run, running_applications
 
-pytestmark = pytest.mark.suite("why")
+pytestmark = pytest.mark.release
 
 FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
 CLUSTERS = int(os.environ.get("STEERSMAN_HEALTH_CLUSTERS", "2"))

@@ -61,7 +61,7 @@ async def test_a_failure_outlasts_its_job_until_a_run_succeeds(world, cleanup):
     assert FAILED_RUN not in str(await world.admin.get("cronjobs", "report", "default"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("cleanup", [{}, with_job({"ttlSecondsAfterFinished": 60})])
 @simulated
 async def test_deleting_the_last_failed_job_also_ends_the_failures_before_it(world, cleanup):
@@ -73,7 +73,7 @@ async def test_deleting_the_last_failed_job_also_ends_the_failures_before_it(wor
     assert (await why(world)).state == "fine"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_successful_run_by_hand_ends_the_failure(world):
     await fail_once(world, TIME_TO_LIVE)
@@ -87,7 +87,7 @@ async def test_a_successful_run_by_hand_ends_the_failure(world):
     assert (await why(world)).state == "fine"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_recreated_cron_job_does_not_inherit_the_failure(world):
     await fail_once(world, TIME_TO_LIVE)
@@ -98,7 +98,7 @@ async def test_a_recreated_cron_job_does_not_inherit_the_failure(world):
     assert (await why(world)).state == "fine"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_problem_record_without_the_annotation_is_no_failure(world):
     """An earlier version leaves this state."""
@@ -109,7 +109,7 @@ async def test_a_problem_record_without_the_annotation_is_no_failure(world):
     assert (await why(world)).state == "fine"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_job_keeps_its_failure_when_its_pods_go_with_their_node(world):
     await fail_once(world, {})
@@ -120,7 +120,7 @@ async def test_a_job_keeps_its_failure_when_its_pods_go_with_their_node(world):
     assert (await why(world)).state == "wrong"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_record_names_no_change_that_came_between_two_failed_runs(world):
     await fail_once(world, TIME_TO_LIVE)
@@ -130,7 +130,7 @@ async def test_a_record_names_no_change_that_came_between_two_failed_runs(world)
     assert [(record.change.author, record.count) for record in await world.records()] == [("alice", 2)]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_restoring_a_failed_job_is_no_new_failure(world):
     await fail_once(world, {})
@@ -142,7 +142,7 @@ async def test_restoring_a_failed_job_is_no_new_failure(world):
     assert not await world.records("copy")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_later_success_ends_the_failures_of_jobs_that_are_kept(world):
     await fail_once(world, {"failedJobsHistoryLimit": 3})
@@ -154,7 +154,7 @@ async def test_a_later_success_ends_the_failures_of_jobs_that_are_kept(world):
     assert (await why(world)).state == "fine"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_run_that_succeeds_at_its_second_attempt_is_no_failure(world):
     exit_codes = {}

@@ -18,7 +18,7 @@ def summary(records):
     return sorted((record.object.kind, record.object.name, record.count, bool(record.end)) for record in records)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", range(2))
 @simulated
 async def test_a_healthy_cluster_writes_no_record(world, seed):
@@ -54,7 +54,7 @@ async def test_each_broken_application_has_exactly_one_record(world, seed):
     assert {record.change.author for record in records} == {"alice"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_release_that_was_rolled_back_keeps_its_times_reasons_and_author(world):
     await world.deploy("web")
@@ -76,7 +76,7 @@ async def test_a_release_that_was_rolled_back_keeps_its_times_reasons_and_author
     assert await world.records(since="70s") == (record,)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_repetition_is_counted_unless_another_author_precedes_it(world):
     for user in (world.admin, world.admin, world.user("bob", "system:masters")):
@@ -87,7 +87,7 @@ async def test_a_repetition_is_counted_unless_another_author_precedes_it(world):
     assert [(record.change.author, record.count) for record in await world.records()] == [("bob", 1), ("alice", 2)]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_each_failed_run_of_a_cronjob_is_counted_once_through_changes_of_leader(world):
     await world.deploy("report", "crashes", "CronJob")
@@ -104,7 +104,7 @@ async def test_each_failed_run_of_a_cronjob_is_counted_once_through_changes_of_l
     assert "BackoffLimitExceeded" in record.warnings
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("has_leader", [True, False])
 @simulated
 async def test_a_job_that_fails_and_is_deleted_between_two_looks_is_recorded(world, has_leader, monkeypatch):
@@ -125,7 +125,7 @@ async def test_a_job_that_fails_and_is_deleted_between_two_looks_is_recorded(wor
     assert record.log.pod.startswith("once-")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("run", "reasons"),
     [
@@ -147,7 +147,7 @@ async def test_a_single_restart_is_recorded_if_it_ended_a_working_program(world,
     assert all(record.end and "--previous" in record.command for record in records)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_job_that_exceeds_its_deadline_names_its_deleted_pods(world):
     (job,) = Application("slow", "Job", "healthy", 1, has_service=False).documents()
@@ -158,7 +158,7 @@ async def test_a_job_that_exceeds_its_deadline_names_its_deleted_pods(world):
     assert (record.warnings, record.command) == (("DeadlineExceeded",), "steer logs job/slow --deleted -n default")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_a_new_leader_continues_a_problem_and_ends_one_that_is_over(world):
     await world.deploy("lasting", "crashes")
@@ -252,7 +252,7 @@ async def test_a_record_takes_no_text_from_events_and_stays_in_its_namespace(wor
     assert len((await world.records())[0].warnings) == 8
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("has_recorder", [True, False])
 @simulated
 async def test_records_go_with_their_namespace(world, has_recorder):
@@ -290,7 +290,7 @@ async def test_an_idle_cluster_is_not_judged_and_a_write_affects_only_its_namesp
     assert set(looks) == {"shop"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_an_expired_record_is_deleted_in_a_quiet_namespace(world, monkeypatch):
     monkeypatch.setattr("steersman_control.insight.problems.record.KEEP_MS", 100_000)

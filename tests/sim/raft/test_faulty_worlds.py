@@ -31,7 +31,7 @@ def test_no_promise_is_broken(first: int) -> None:
     assert acknowledged > 20 * BLOCK  # the worlds are faulty, not dead
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_no_promise_is_broken_when_the_cluster_shrinks_to_one_voter() -> None:
     worlds = [run(seed, churn=20, size=3) for seed in range(SEEDS)]
     cores = [member.core for world in worlds for member in world.members.values() if member.core is not None]
@@ -65,7 +65,7 @@ PLANTED: list[tuple[Bug, dict[str, float], str]] = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("bug", "severity", "symptom"), PLANTED, ids=[bug.value for bug, _, _ in PLANTED])
 def test_planted_bug_is_found(bug: Bug, severity: dict[str, float], symptom: str) -> None:
     """Within a hundred worlds; the same worlds are survived without the bug. (An older term's commit: see the unit tests.)"""

@@ -172,7 +172,7 @@ async def test_shutdown_finishes_running_calls_and_keeps_the_lease_if_one_hangs(
         assert [(await world.client.get(Widget, "w")).status.note] == await world.events("Done") == ["18"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_each_generated_permission_is_needed_and_its_absence_is_reported() -> None:
     app = Application()
     documents = manifests(app.controller, image="", namespace="default")[:-1]

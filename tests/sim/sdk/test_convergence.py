@@ -213,7 +213,7 @@ def comparable(obj: Any) -> Any:
     return {key: value for key, value in obj.spec.to_dict().items() if not key.startswith("clusterIP")}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_every_single_edit_is_reverted(world: WidgetCluster) -> None:
     scenario = await Scenario.start(world)

@@ -66,7 +66,7 @@ def test_a_wrong_definition_fails_at_once(define: Any, message: str) -> None:
         define()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_pauses_can_overlap_with_other_requests_and_be_cancelled():
     with simulated_cluster(nodes=1) as cluster:
         client = cluster.async_client

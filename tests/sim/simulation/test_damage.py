@@ -114,14 +114,14 @@ def test_delayed_damage_is_forecast_and_the_stuck_deployment_is_not(act: Act, ex
     assert (list(forecast.refused), list(forecast.assumptions)) == ([], [])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_refusal_is_reported_once_if_the_command_asks_for_more() -> None:
     forecast = forecast_of(lambda client: client.patch("deployments", "stuck", {"spec": {"replicas": 5}}, "full"))
     (refused,) = forecast.refused
     assert "exceeded quota: none" in refused.reason
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_autoscalers_and_cronjobs_that_could_change_the_outcome_are_named() -> None:
     unschedulable = {"spec": {"template": {"spec": {"nodeSelector": {"disk": "none"}}}}}
     autoscaler, cron_job = forecast_of(lambda client: client.patch("deployments", "web", unschedulable)).assumptions
@@ -129,14 +129,14 @@ def test_autoscalers_and_cronjobs_that_could_change_the_outcome_are_named() -> N
     assert "CronJob nightly" in cron_job
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_change_of_hosts_says_that_conflicts_are_not_simulated() -> None:
     reserved = {"metadata": {"annotations": {"steersman.io/reserved-hosts": "shop.example"}}}
     (assumption,) = forecast_of(lambda client: client.patch("namespaces", "full", reserved)).assumptions
     assert "reserved hosts are not simulated" in assumption
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_objects_of_a_deleted_definition_are_removed() -> None:
     database = manifest("example.com/v1/Db", "prod")
     forecast = forecast_of(lambda client: client.delete("crd", "dbs.example.com"), definition(), database)

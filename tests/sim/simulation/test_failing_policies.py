@@ -13,7 +13,7 @@ from steersman.testing import SimulatedCluster, simulated_cluster
 from steersman_control.api.pythonpolicies.loaded import FAILURE_KEPT_S
 from tests.support.objects import pod
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 IMPORTS = "from steersman.policies import controller, mutate, node_filter, node_score, validate\n"
 READS_TEAM = """

@@ -116,7 +116,7 @@ def test_a_controller_makes_what_its_user_may(cluster: SimulatedCluster) -> None
     assert cluster.client.get("configmaps", "settings", "default")["data"]["a"] == "b"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_policy_that_times_out_refuses_every_time_and_disturbs_no_other_function(cluster: SimulatedCluster) -> None:
     for number in range(4):
         with pytest.raises(ApiError, match=r"policy 'bad' \(slow\) failed: the policy did not respond within 1 s"):
@@ -126,7 +126,7 @@ def test_a_policy_that_times_out_refuses_every_time_and_disturbs_no_other_functi
         cluster.client.create(pod("nobodys"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_controller_sees_changes_that_happen_during_its_first_pass() -> None:
     source = """
 from steersman.policies import controller
@@ -186,7 +186,7 @@ def test_a_member_that_missed_the_deletion_of_a_policy_loads_its_successor() -> 
         assert policies._policies["key"].functions == spec["functions"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_controller_runs_once_for_a_burst_of_changes() -> None:
     source = """
 from steersman.policies import controller

@@ -24,7 +24,7 @@ from steersman_control.simulation.replay import Replay
 from steersman_control.store import snapshot
 from tests.support.testclusters import definition, named
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 FORMS = ("{}", "-p{}", "--password={}", "mysql -u root -p{} shop", "postgres://app:{}@db/shop", '{{"token": "{}"}}')
 ANNOTATIONS = (

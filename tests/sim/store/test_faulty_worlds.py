@@ -49,7 +49,7 @@ def test_slow_disks_do_not_keep_members_from_electing() -> None:
         assert len(world.leaders) < 12
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_on_full_disks_removals_go_on_and_members_recover_by_themselves() -> None:
     """Every disk is full from the second second on; the world's end shows that all is well again when there is room."""
     refused = removed = 0

@@ -182,7 +182,7 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
         assert undone == simulate(replay)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @simulated
 async def test_every_kind_is_deleted_and_recreated(world: UndoCluster) -> None:
     empty = world.contents()

@@ -194,7 +194,7 @@ async def test_an_expanded_claim_does_not_leave_its_apply_half_undone(world: Und
     assert (result.done, result.undone_by) == (False, 0)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("manager", ["", "flux"], ids=["client-side", "server-side"])
 @simulated
 async def test_the_next_apply_works_as_if_the_change_had_not_happened(world: UndoCluster, manager: str) -> None:

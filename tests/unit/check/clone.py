@@ -1,21 +1,40 @@
-"""Helpers for the tests that run `./check` on a made-up clone in the current directory."""
+"""Helpers for the tests that run pytest or `./check` on a made-up clone in the current directory."""
 
 import subprocess
+import sys
 from pathlib import Path
 
-from tests.check.suites import Suite, Tier
-
-FAILS_ONCE = "test -e build/mark || { touch build/mark; false; }"
-
-
-def suite(name: str, *steps: str, tier: Tier = Tier.ALL, **fields) -> Suite:
-    return Suite(name, tier, "", steps, **{"needs": ()} | fields)
-
-
-def write(file: str, text: str) -> None:
-    Path(file).parent.mkdir(parents=True, exist_ok=True)
-    Path(file).write_text(text)
+PASSES = "def test_well(): pass\n"
+MARKED = """
+import pytest
+def test_commit(): pass
+@pytest.mark.release
+def test_release(): pass
+@pytest.mark.unbounded
+def test_unbounded(): pass
+"""
 
 
-def git(*words: str) -> None:
-    subprocess.run(["git", "-c", "user.name=a", "-c", "user.email=a@b", *words], check=True, capture_output=True)
+def write(file: str, text: str) -> Path:
+    path = Path(file)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+    return path
+
+
+def run(*command: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+
+
+def run_pytest(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return run(sys.executable, "-m", "pytest", *arguments)
+
+
+def collected(*arguments: str) -> list[str]:
+    result = run_pytest("--collect-only", "--quiet", *arguments)
+    assert result.returncode == 0, result.stdout
+    return [line.partition("::")[2] for line in result.stdout.splitlines() if "::" in line]
+
+
+def lines_with(prefix: str, result: subprocess.CompletedProcess[str]) -> list[str]:
+    return [line.removeprefix(prefix) for line in result.stdout.splitlines() if line.startswith(prefix)]

@@ -1,76 +1,74 @@
-"""Tests that share a lab run in few processes, and the long groups start first."""
+"""Tests that share servers run in one worker, and the long groups start first."""
 
-from __future__ import annotations
-
-from itertools import groupby
+import json
+from contextlib import contextmanager, nullcontext
 
 import pytest
 
+from tests.unit.check.clone import lines_with, run_pytest, write
+
+CONFTEST = """
+import pytest
 from tests import groups
 
+@pytest.fixture(scope="session")
+def shared(): pass
+@pytest.fixture
+def lab(shared): pass
+@pytest.fixture
+def quick(shared): pass
 
-class Item:
-    def __init__(self, file: str, *, is_slow: bool = True) -> None:
-        self.path = groups.TESTS / f"{file}.py"
-        self.group = ""
-        self.markers = {"slow": pytest.mark.slow.mark} if is_slow else {}
-
-    def get_closest_marker(self, name: str) -> pytest.Mark | None:
-        return self.markers.get(name)
-
-    def add_marker(self, marker: pytest.MarkDecorator) -> None:
-        (self.group,) = marker.args
-
-
-def test_modules_stay_together_and_scenarios_are_spread(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(groups, "SHARES", 2)
-    files = [
-        "unit/test_a",
-        "e2e/cluster/test_scale",
-        *["e2e/test_a"] * 3,
-        "e2e/test_b",
-        "e2e/test_c",
-        "e2e/insight/test_history",
-    ]
-    files += [
-        "e2e/workloads/test_main_job",
-        "e2e/cluster/test_faults",
-        *["peers/kubectl/test_a"] * 2,
-        "provisioning/test_site",
-    ]
-    items = [Item(file) for file in files]
+def pytest_collection_modifyitems(items):
     groups.arrange(items)
-    assert [(group, [item.path.stem for item in some]) for group, some in groupby(items, lambda item: item.group)] == [
-        ("", ["test_a"]),
-        ("e2e-0", ["test_a"] * 3),
-        ("e2e-1", ["test_b", "test_c"]),
-        ("test_site", ["test_site"]),
-        ("three", ["test_history", "test_main_job"]),
-        ("kubectl-0", ["test_a"]),
-        ("kubectl-1", ["test_a"]),
-        ("test_faults", ["test_faults"]),
-        ("test_scale", ["test_scale"]),
+    for item in items:
+        print("group:", item.path.stem, "in", "+".join(mark.args[0] for mark in item.iter_markers("xdist_group")))
+"""
+MODULES = {
+    "e2e/test_a": "def test_it(lab): pass",
+    "e2e/test_b": "pytestmark = pytest.mark.three_members\ndef test_it(lab): pass",
+    "e2e/test_c": "def test_it(lab): pass\n@pytest.mark.xdist_group('etcd')\ndef test_on_etcd(lab): pass",
+    "e2e/test_d": "def test_it(quick): pass",
+    "e2e/test_own": "@pytest.fixture\ndef lab(): pass\ndef test_it(lab): pass",
+    "integration/rest/test_e": "def test_it(cluster): pass",
+    "integration/rest/test_f": "def test_it(cluster): pass",
+    "peers/test_g": "def test_it(lab): pass",
+    "vm/test_h": "pytestmark = pytest.mark.xdist_group('guest')\ndef test_it(): pass",
+    "unit/test_i": "def test_it(): pass",
+}
+
+
+def test_fixtures_and_markers_decide_the_groups_and_durations_their_order():
+    write("tests/conftest.py", CONFTEST)
+    write("tests/integration/rest/conftest.py", "import pytest\n@pytest.fixture(scope='session')\ndef cluster(): pass")
+    write("tests/durations.json", json.dumps({"tests/e2e/test_own.py": 100}))
+    for module, source in MODULES.items():
+        write(f"tests/{module}.py", f"import pytest\n{source}")
+    assert lines_with("group: ", run_pytest("--collect-only", "--quiet", "tests")) == [
+        "test_own in tests/e2e/test_own.py",
+        "test_e in tests/integration/rest",
+        "test_f in tests/integration/rest",
+        "test_a in lab of e2e",
+        "test_c in lab of e2e",
+        "test_b in lab with three members",
+        "test_d in quick lab",
+        "test_g in lab of peers",
+        "test_h in guest",
+        "test_i in ",
+        "test_c in etcd+lab of e2e",
     ]
 
 
-def test_without_slow_tests_each_kind_of_lab_is_raised_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(groups, "SHARES", 2)
-    items = [
-        Item(file, is_slow=False)
-        for file in ("e2e/test_a", "e2e/test_b", "peers/kubectl/test_a", "peers/kubectl/test_a")
-    ]
-    groups.arrange(items)
-    assert [item.group for item in items] == ["e2e-0", "e2e-0", "kubectl-0", "kubectl-0"]
+def test_a_leak_in_a_shared_lab_fails_the_teardown_and_not_the_next_test() -> None:
+    from tests.e2e.labs import Shared
 
+    @contextmanager
+    def leaking():
+        yield "first"
+        raise AssertionError("a container is left")
 
-def test_integration_tests_that_share_servers_stay_together() -> None:
-    files = ["api/test_a", "api/test_b", "net/test_a", "rest/test_a", "rest/test_b", "runtime/test_a"]
-    items = [Item(f"integration/{file}") for file in files]
-    groups.arrange(items)
-    assert [item.group for item in items] == ["runtime", "rest", "rest", "api-test_a", "api-test_b", "net-test_a"]
-
-
-def test_every_module_that_is_named_exists() -> None:
-    named = {*groups.THREE_MEMBERS, *groups.MONITORED, *groups.LONG, *groups.SHORT}
-    assert named <= {path.stem for path in (groups.TESTS / "e2e").rglob("test_*.py")}
-    assert all((groups.TESTS / "integration" / name).is_dir() for name in (*groups.LONG_FOLDERS, *groups.SHARING))
+    shared = Shared()
+    shared.lab("a", leaking)
+    assert shared.lab("b", lambda: nullcontext("second")) == "second"
+    with pytest.raises(ExceptionGroup) as raised:
+        shared.close()
+    assert raised.group_contains(AssertionError, match="a container is left")

@@ -25,7 +25,7 @@ async def installed(cluster, settings):
     return await installation.status(cluster.async_client)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("order", [list, reversed])
 async def test_grafana_and_prometheus_share_a_node_although_others_are_emptier(cluster, monkeypatch, order):
     for node, memory in (("node-1", "7600Mi"), ("node-2", "7500Mi"), ("node-3", "7400Mi")):
@@ -41,7 +41,7 @@ async def test_grafana_and_prometheus_share_a_node_although_others_are_emptier(c
     assert (status.ready, status.warnings) == (True, ())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_volumes_on_two_nodes_stay_in_use_and_get_a_warning(cluster):
     (grafana,) = (await installed(cluster, Settings(prometheus_url="http://elsewhere:9090"))).parts
     cluster.client.patch("nodes", grafana.node, {"spec": {"unschedulable": True}})
@@ -52,7 +52,7 @@ async def test_volumes_on_two_nodes_stay_in_use_and_get_a_warning(cluster):
     assert f"steer volume move -n {NAMESPACE} grafana --to {prometheus.node}" in status.warnings[0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_smaller_volume_is_refused_before_prometheus_gets_a_lower_size_limit(cluster):
     await installed(cluster, Settings(storage="8Gi"))
     before = cluster.client.get(Deployment, "prometheus", NAMESPACE)

@@ -31,7 +31,7 @@ async def run(client, **variables):
     return await steps.install(client, {**request, **UNSET, **variables})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_without_receivers_the_autoscaler_is_connected_and_no_pod_runs(client):
     files = await run(client)
     assert (files["prometheus_config"], files["alertmanager_config"]) == (CONFIG, "")
@@ -39,7 +39,7 @@ async def test_without_receivers_the_autoscaler_is_connected_and_no_pod_runs(cli
     assert list(await client.list("deployments", NAMESPACE)) == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_link_follows_the_host_until_a_user_sets_another_url(client):
     async def url():
         return (await client.get("namespaces", NAMESPACE))["metadata"]["annotations"][steps.GRAFANA_URL]
@@ -63,20 +63,20 @@ async def test_a_repeat_without_variables_keeps_the_receivers_and_the_password(c
     assert await run(client) == {**first, "changed": False}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_the_receivers_follow_monitoring_to_another_host(client):
     await run(client, notify=[HOOK])
     assert HOOK in (await run(client, name="other", address="fd00::9"))["alertmanager_config"]
     assert (await installation.status(client)).autoscaler.url == "http://[fd00::9]:9091"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_check_mode_changes_nothing(client):
     assert (await run(client, notify=HOOK, check=True))["changed"]
     assert await installation.status(client) is None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_users_alertmanager_stays(client):
     own = {"static_configs": [{"targets": ["localhost:9093"]}]}
     files = await run(client, notify=HOOK, prometheus_config=yaml.safe_dump({"alerting": {"alertmanagers": [own]}}))
@@ -86,7 +86,7 @@ async def test_a_users_alertmanager_stays(client):
     assert "Watchdog" in files["warnings"][0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("url", ["", "http://prometheus.test:9090"])
 async def test_an_installation_with_another_prometheus_is_left_alone(client, url):
     await installation.install(client, Settings(prometheus_url=url))
@@ -97,7 +97,7 @@ async def test_an_installation_with_another_prometheus_is_left_alone(client, url
     assert await installation.installed_settings(client) == before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_invalid_variable_changes_nothing(client):
     for variables, message in INVALID:
         with pytest.raises(NotificationError, match=message):
@@ -105,14 +105,14 @@ async def test_an_invalid_variable_changes_nothing(client):
     assert await installation.status(client) is None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_host_whose_alertmanager_is_too_old_for_a_receiver_changes_nothing(client):
     with pytest.raises(NotificationError, match=r"Teams needs Alertmanager 0\.28 or later, but the version is 0\.25"):
         await run(client, notify="teams+https://a.test/x", alertmanager_version="alertmanager, version 0.25.0")
     assert await installation.status(client) is None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_values_in_a_users_prometheus_configuration_stay(client):
     files = await run(client, notify=HOOK, prometheus_config="remote_write: [{basic_auth: {password: 04711234}}]")
     assert "password: 04711234" in files["prometheus_config"]

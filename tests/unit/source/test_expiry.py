@@ -6,7 +6,7 @@ import re
 
 from steersman_common.cluster import versions
 from steersman_installer.upgradecheck import downgrade, table
-from tests.check.parts import source_files
+from tests.check.machine import source_files
 from tests.support.releases import RELEASES, ROOT
 
 ADVICE = f"delete these, because no release before {versions.PREVIOUS_RELEASE} may run beside this one"

@@ -2,7 +2,7 @@
 
 import re
 
-from tests.check.parts import ROOT, source_files
+from tests.check.machine import ROOT, source_files
 
 CRATES_IO = "registry+https://github.com/rust-lang/crates.io-index"  # Cargo's name for crates.io and all its mirrors
 HOSTS = {

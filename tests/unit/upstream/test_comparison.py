@@ -4,11 +4,10 @@ import json
 
 import pytest
 
-from tests.check.outcomes import OUTCOMES
 from tests.peers.upstream import expected, journal
 from tests.peers.upstream.expected import Cause, Entry, Expected, Outcome
 from tests.peers.upstream.journal import Record
-from tests.peers.upstream.report import Report
+from tests.peers.upstream.report import OUTCOMES, Report
 from tests.peers.upstream.running import Ended
 from tests.peers.upstream.specs import Spec
 

@@ -40,13 +40,13 @@ async def test_a_sample_of_ingresses_keeps_its_restrictions(judge: Judge) -> Non
     await check(judge, [*sample, *product(cases.combined_forms(), RESTRICTIONS[:1])])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("restriction", RESTRICTIONS, ids=lambda restriction: restriction.name)
 async def test_no_annotation_or_path_drops_a_restriction(judge: Judge, restriction: Restriction) -> None:
     await check(judge, [(form, restriction) for form in (*cases.annotation_forms(), *PATHS)])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_an_unusable_restriction_closes_its_route(judge: Judge) -> None:
     lookbehind = Form(
         annotations=cases.of_nginx(use_regex="true"), path="/admin(?<!x)", path_type="ImplementationSpecific"
@@ -54,13 +54,13 @@ async def test_an_unusable_restriction_closes_its_route(judge: Judge) -> None:
     await check(judge, list(product([Form(), lookbehind, *PASSTHROUGHS], cases.unusable_restrictions())))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_no_filter_or_match_drops_the_restriction_of_a_gateway_route(judge: Judge) -> None:
     await add_gateway(judge.teams)
     await check(judge, list(product(cases.gateway_forms(), cases.gateway_restrictions())))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     "settings", [{"whitelist-source-range": FRIEND}, {"block-cidrs": STRANGER}, {"global-auth-url": AUTH_URL}], ids=min
 )
@@ -69,7 +69,7 @@ async def test_no_path_drops_a_global_restriction(judge: Judge, settings: dict[s
     await check(judge, [(form, Restriction(min(settings), enforceable=True)) for form in PATHS])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_restricted_path_that_another_namespace_contests_is_not_served_by_a_wider_route(judge: Judge) -> None:
     """The other namespace was first with a longer path, which the regular expression would take."""
     await judge.teams.apply(ledger.NAMESPACE, "v1/ConfigMap", ledger.NAME, data={ledger.KEY: "{}"})
@@ -80,7 +80,7 @@ async def test_a_restricted_path_that_another_namespace_contests_is_not_served_b
     assert "team-b" in await judge.get("case-0", 80, "/admin/b", STRANGER)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 async def test_a_middleware_on_the_service_closes_every_form_of_route(judge: Judge) -> None:
     metadata = {"annotations": {"traefik.ingress.kubernetes.io/service.middlewares": "login"}}
     await judge.teams.client.patch("services", "secure", {"metadata": metadata}, NAMESPACE)

@@ -284,7 +284,7 @@ def generated(rng, directory):
     return services
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("node", ["a", None])
 def test_what_one_service_writes_every_service_that_mounts_it_sees(shop, node):
     for seed in range(SEEDS):
@@ -298,7 +298,7 @@ def test_what_one_service_writes_every_service_that_mounts_it_sees(shop, node):
                     assert seen == place(conversion, writer, f"/data/{inner.relative_to(written['source'])}"), seed
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_written_directory_never_changes_its_place(shop):
     checkout = shop.parent / "checkout"
     for seed in range(SEEDS):

@@ -66,7 +66,7 @@ def test_aliases_in_included_and_extended_files_are_refused(tmp_path: Path, text
         load(tmp_path, text)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_ports_of_a_service_that_is_not_extended_do_not_count(tmp_path: Path) -> None:
     (tmp_path / "base.yaml").write_text("services: {web: {image: a}, other: {image: a, ports: ['1-20000']}}")
     assert list(load(tmp_path, "services: {web: {extends: {file: base.yaml, service: web}}}").services) == ["web"]
@@ -117,12 +117,12 @@ def test_deep_nesting_is_refused_before_docker_compose_runs(tmp_path, monkeypatc
         project.load([Path(file)], name="test")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_nesting_up_to_the_limit_is_read(tmp_path: Path) -> None:
     assert "web" in load(tmp_path, f"x-a: {nested(99)}\nservices: {{web: {{image: a}}}}").services
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_deep_nesting_is_refused_in_a_file_that_only_docker_compose_finds(tmp_path: Path) -> None:
     (tmp_path / "deep.yaml").write_text(f"services: {{web: {{image: a, x-a: {nested(150)}}}}}")
     with pytest.raises(project.ProjectError, match="nested too deeply"):

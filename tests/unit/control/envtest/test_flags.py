@@ -9,7 +9,7 @@ from steersman_control import main
 from steersman_control.envtest import gates
 from steersman_control.envtest.arguments import Arguments, UsageError
 from steersman_control.envtest.flags import translate
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 
 def configure(*flags: str, has_controllers: bool = False):

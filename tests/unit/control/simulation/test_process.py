@@ -18,7 +18,7 @@ print(*resource.getrlimit(limit))
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux gets a memory limit")
 @pytest.mark.parametrize(
     ("limit", "inherited", "expected"),

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.check.parts import ROOT
+from tests.check.machine import ROOT
 
 ABORT_AT_FORK = """
 import ctypes

@@ -79,7 +79,7 @@ async def live(root: Path, make: Any, trap: Trap) -> Node:
     return node
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.usefixtures("fake_mounts")
 async def test_whatever_fails_about_one_pod_leaves_its_neighbours_alone(tmp_path: Path, pod: Any) -> None:
     """Every operation on a pod in turn, found by watching one live undisturbed. All may fail, and all but the agent's

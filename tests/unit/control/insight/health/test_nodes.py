@@ -38,7 +38,7 @@ async def exported_states(world):
     return states
 
 
-@pytest.mark.parametrize("count", [60, pytest.param(1000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [60, pytest.param(1000, marks=pytest.mark.release)])
 async def test_all_tools_agree_about_generated_nodes(count):
     world = Scene()
     nodes = generated_nodes(count)

@@ -9,7 +9,7 @@ from steersman_control.insight.why.answer import overview
 from tests.unit.control.insight.why.namespaces import APPLICATIONS, namespace_of
 from tests.unit.control.insight.why.world import node
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 FEW, MANY = 20, 60
 MAX_GROWTH = 1.045  # at this rate, 200 applications cost 12 times as much as 20
