@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
+from pathlib import Path
+from tempfile import mkdtemp
 from typing import Final, NamedTuple
 
 from steersman.document import Document
@@ -31,6 +33,16 @@ class Harm(NamedTuple):
     time: float
     kind: str
     subject: str
+
+
+def new_directory(harness: str) -> Path:
+    """Create the directory that keeps a run's timelines and the hosts' logs, also if it passes."""
+    parent = Path(__file__).parents[2] / "build" / harness
+    parent.mkdir(parents=True, exist_ok=True)
+    directory = Path(mkdtemp(prefix=f"{datetime.now(UTC):%Y%m%d-%H%M%S}-", dir=parent))
+    directory.chmod(0o755)
+    print(f"timelines and logs: {directory}", flush=True)
+    return directory
 
 
 def render(entries: Iterable[Entry], began: float, ended: float) -> str:

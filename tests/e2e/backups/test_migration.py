@@ -1,21 +1,11 @@
-"""`steer migrate` from a real Kubernetes with one node.
-
-The tests start their own Kubernetes. To migrate from another cluster, such as a k3s that you can throw away:
-
-    python -m tests.e2e.backups.test_migration images.tar        # then import the archive into that cluster's containerd
-    ./check migration KUBECONFIG                         # or set STEERSMAN_SOURCE_KUBECONFIG
-
-That cluster's volumes are left in `DIRECTORY` on its node.
-"""
+"""`steer migrate` from a real Kubernetes with one node, which the tests start."""
 
 from __future__ import annotations
 
 import io
 import json
-import os
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -37,7 +27,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.interruptions import Fault, Point, Result, Scenario, interrupt_each_step, run
 
-pytestmark = [pytest.mark.release, pytest.mark.needs("kubernetes", "helm4", "postgresql", "getfattr")]
+pytestmark = [pytest.mark.release, pytest.mark.needs("kubelet", "helm4", "postgresql", "getfattr")]
 
 DIRECTORY = "/var/lib/steersman-migration"  # the tests' own Kubernetes has a private /var/lib
 SAMPLES = Path(__file__).with_name("migrationsamples")
@@ -150,9 +140,6 @@ def archive(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def source(tmp_path_factory: pytest.TempPathFactory, archive: Path) -> Iterator[Path]:
     """The kubeconfig of the cluster to migrate from."""
-    if given := os.environ.get("STEERSMAN_SOURCE_KUBECONFIG"):
-        yield Path(given)
-        return
     with realkubernetes.cluster(tmp_path_factory.mktemp("kubernetes") / "host", archive) as kubeconfig:
         yield kubeconfig
 
@@ -294,7 +281,3 @@ def test_a_killed_migration_continues_and_keeps_newer_data(source: Path, lab: La
         )
 
     assert interrupt_each_step(prepare, sample=3, where=follows_or_precedes_a_write)
-
-
-if __name__ == "__main__":
-    write_images(Path(sys.argv[1]))

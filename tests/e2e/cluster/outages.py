@@ -1,12 +1,9 @@
-"""Applications while what looks after them fails: clients of a Service on every node, and a count of their requests.
+"""Faults of the cluster's components, and a count of the applications' requests meanwhile.
 
-    python -m tests.e2e.cluster.outages --control 1 --minutes 10
-
-A lab of its own, whose nodes each have a visitor that asks a Service by its DNS name, some twenty times a second. One
-fault after the other:
+Each node has a visitor that asks a Service by its DNS name, some twenty times a second. The faults are:
 
 - nothing happens: what fails then is the machine's doing
-- the control plane is away, for `--minutes`; meanwhile an agent and a containerd are killed, and a container ends and
+- the control plane is away; meanwhile an agent and a containerd are killed, and a container ends and
   is started again
 - the agents are killed, every few seconds
 - containerd is killed on every node
@@ -20,22 +17,17 @@ Checked: no request fails, and no container is started again but the one that en
 
 from __future__ import annotations
 
-import argparse
-import json
 import os
 import signal
-import sys
-import tempfile
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from steersman import ApiError
 from steersman.types import Pod
 from steersman_lab import faults
 from steersman_lab.drill import requests
-from tests.e2e.raised import Lab, deployment, eventually, own_topology, pod, service, uptime, visitor
+from tests.e2e.raised import Lab, deployment, eventually, pod, service, uptime, visitor
 
 AGENT, RUNTIME = "node", "containerd"
 MORTAL = "sleep 4713000"  # one process that never forks: a child has its parent's command line until it runs its own
@@ -45,7 +37,8 @@ PATIENCE_S = 30  # of a visitor for one request: a busy machine is no failure, a
 # The frontend exits at once on SIGTERM. An agent that resumes stops its replaced pods while it updates its Services, so
 # they must serve a little longer, as under Kubernetes.
 PRE_STOP_S = 5
-ROOM = 768 << 20  # bytes on the disk of the node that is filled: for what its pods need, and some more
+
+Fault = Callable[["Outages"], None]
 
 
 class Outages:
@@ -56,17 +49,6 @@ class Outages:
         self.pause_s = pause_s  # of a visitor between its requests, each of which starts half a dozen processes
         self.namespace = namespace
         self.away_s = away_s
-        self.faults: dict[str, Callable[[], None]] = {
-            "nothing happens": lambda: time.sleep(10 * PAUSE_S),
-            "the control plane is away": self.control_plane_away,
-            "agents are killed": self.agents_killed,
-            "containerd is killed": self.containerd_killed,
-            "an agent hangs": self.agent_hangs,
-            "a disk is full": self.disk_full,
-            "a member's clock jumps": lambda: self.clock_jumps(lab.members[0], "control"),
-            "a node's clock jumps": lambda: self.clock_jumps(lab.nodes[0], AGENT),
-            "a volume cannot follow": self.volume_cannot_follow,
-        }
 
     def prepare(self) -> None:
         """What runs throughout: the Service, its visitors, and a container that will be killed."""
@@ -85,37 +67,23 @@ class Outages:
         self.apply(pod("mortal", mortal, node=lab.nodes[0], container={"env": [greeting]}))
         lab.wait_ready(self.namespace, "mortal", *(f"visitor-{node}" for node in lab.nodes))
 
-    def run(self, only: Iterable[str] = ()) -> list[dict[str, Any]]:
-        """Every fault in turn; answers what became of the requests meanwhile."""
-        found = []
-        for name, fault in self.faults.items():
-            if only and not any(word in name for word in only):
-                continue
-            pods = [
-                one for one in self.lab.pods(self.namespace) if one.name != "mortal" and not one.name.startswith("odd")
-            ]
-            before, began, problem = self.lab.incarnations(pods), uptime(), ""
-            try:
-                fault()
-            except (AssertionError, ApiError, OSError) as error:  # the others are tried all the same
-                problem = str(error)[:500]
-            self.lab.settle()
-            time.sleep(PAUSE_S)  # what the end of the fault may still bring
-            left = {one.uid for one in self.lab.pods(self.namespace) if not one.deleting}
-            after = self.lab.incarnations(one for one in pods if one.uid in left)
-            restarted = sorted(key for key in after if before[key] != after[key])
-            replaced = len([one for one in pods if one.uid not in left])  # of a node that was silent for long enough
-            found.append(
-                {
-                    "fault": name,
-                    **self.requests(began),
-                    "restarted": restarted,
-                    "replaced": replaced,
-                    "problem": problem,
-                }
-            )
-            print(json.dumps(found[-1]), flush=True)
-        return found
+    def assert_unnoticed(self, fault: Fault) -> None:
+        """Cause a fault. No request may fail, and no container may restart."""
+        lab = self.lab
+        pods = [one for one in lab.pods(self.namespace) if one.name != "mortal" and not one.name.startswith("odd")]
+        before, began = lab.incarnations(pods), uptime()
+        fault(self)
+        lab.settle()
+        time.sleep(PAUSE_S)  # what the end of the fault may still bring
+        # The pods of a node that was silent for long enough are replaced.
+        left = {one.uid for one in lab.pods(self.namespace) if not one.deleting}
+        after = lab.incarnations(one for one in pods if one.uid in left)
+        found = self.requests(began)
+        print(found)
+        assert found["ok"] > 0, found
+        assert found["failed"] == 0, found
+        restarted = sorted(key for key in after if before[key] != after[key])
+        assert not restarted, f"containers have restarted: {restarted}"
 
     def requests(self, since: float) -> dict[str, Any]:
         """How many requests the visitors made, and what became of those that failed."""
@@ -137,6 +105,9 @@ class Outages:
         self.lab.apply(*documents, namespace=self.namespace)
 
     # --- the faults ---
+
+    def nothing_happens(self) -> None:
+        time.sleep(10 * PAUSE_S)
 
     def control_plane_away(self) -> None:
         lab, first = self.lab, self.lab.nodes[0]
@@ -179,6 +150,12 @@ class Outages:
             time.sleep(10 * PAUSE_S)
         finally:
             os.kill(agent, signal.SIGCONT)
+
+    def member_clock_jumps(self) -> None:
+        self.clock_jumps(self.lab.members[0], "control")
+
+    def node_clock_jumps(self) -> None:
+        self.clock_jumps(self.lab.nodes[0], AGENT)
 
     def clock_jumps(self, host: str, service: str) -> None:
         """All hosts of a lab share the machine's clock. This service gets one of its own, and is started once at a wrong time."""
@@ -235,30 +212,14 @@ class Outages:
         ]
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--control", type=int, default=1, help="members of the control plane")
-    parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--minutes", type=float, default=10.0, help="that the control plane is away")
-    parser.add_argument(
-        "--only", default="", metavar="WORDS", help="only faults whose name has one of these, as agents,disk"
-    )
-    given = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="steersman-outages-") as folder:
-        lab = Lab(own_topology("o", given.control, given.nodes), Path(folder) / "config.yaml")
-        try:
-            lab.up()
-            # One that runs nothing yet gets a disk of its own, small enough to be filled.
-            with faults.small_disk(lab.topology, lab.topology.workers[-1], ROOM):
-                lab.settle()
-                outages = Outages(lab, given.minutes * 60)
-                outages.prepare()
-                found = outages.run([word for word in given.only.split(",") if word])
-        finally:
-            lab.down()
-    bad = [one for one in found if one["failed"] or one["restarted"] or one["problem"]]
-    return 1 if bad else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+FAULTS: tuple[Fault, ...] = (
+    Outages.nothing_happens,
+    Outages.control_plane_away,
+    Outages.agents_killed,
+    Outages.containerd_killed,
+    Outages.agent_hangs,
+    Outages.disk_full,
+    Outages.member_clock_jumps,
+    Outages.node_clock_jumps,
+    Outages.volume_cannot_follow,
+)

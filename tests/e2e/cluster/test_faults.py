@@ -293,14 +293,11 @@ def test_a_killed_nodes_pods_run_elsewhere_soon_and_the_node_comes_back_clean(la
 def test_applications_notice_nothing_of_an_absent_control_plane_nor_of_a_neighbours_bad_volume(
     lab: Lab, namespace: str
 ) -> None:
-    """A short representative of ./check outages."""
+    """Two faults of `test_outages.py`, on each store."""
     outages = Outages(lab, away_s=2 * LEASE_S, namespace=namespace, pause_s=0.25)
     outages.prepare()
-    for found in outages.run(only=("away", "volume")):
-        assert found["ok"] > 0, found
-        assert found["failed"] == 0, found
-        assert found["restarted"] == [], found
-        assert not found["problem"], found
+    outages.assert_unnoticed(Outages.control_plane_away)
+    outages.assert_unnoticed(Outages.volume_cannot_follow)
 
 
 @pytest.mark.release

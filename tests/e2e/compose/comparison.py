@@ -1,7 +1,5 @@
 """Runs shell scripts against Docker Compose on a real Docker Engine and against `steer compose`, and compares the output.
 
-    python -m tests.e2e.compose.comparison [CASE...]
-
 A case is a script in `samples/docker`. It writes a Compose file, runs commands, and prints what it observes. Nothing
 states the expected result: that is what Docker prints. `samples/docker/prelude.bash` has the functions that cases use.
 """
@@ -15,7 +13,6 @@ import os
 import shlex
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -25,7 +22,7 @@ from pathlib import Path
 from steersman_common.clusterimages.archives import ArchiveWriter
 from steersman_common.images.reference import parse
 from steersman_lab.images import MANIFEST_TYPE, BuiltImage, File, build, busybox_files
-from tests.e2e import dockerengine, labs
+from tests.e2e import dockerengine
 from tests.e2e.raised import Lab
 from tests.support.copies import quick_steer
 from tests.support.patience import PATIENCE_S
@@ -120,24 +117,3 @@ def difference(case: str, both: tuple[Side, Side], directory: Path) -> str:
     lines = difflib.unified_diff(expected.splitlines(True), actual.splitlines(True), "docker", "steersman", n=100)
     errors = (f"--- errors of {side.name}\n{(directory / side.name / f'{case}.stderr').read_text()}" for side in both)
     return "".join((*lines, *errors))
-
-
-def main(cases: Sequence[str]) -> int:
-    os.environ["STEERSMAN_OFFLINE"] = "1"
-    cases = cases or sorted(path.stem for path in CASES.glob("*.sh"))
-    same = 0
-    with (
-        tempfile.TemporaryDirectory() as name,
-        labs.raised("d", 1, 2, Path(name)) as lab,
-        sides(lab, Path(name)) as both,
-    ):
-        for case in cases:
-            report = difference(case, both, Path(name))
-            same += not report
-            print(f"{case}: {'differs' if report else 'same'}\n{report}", end="", flush=True)
-    print(f"{same} of {len(cases)} cases behave as with Docker")
-    return int(same != len(cases))
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
 pytestmark = pytest.mark.release
@@ -58,10 +57,3 @@ def test_a_container_that_writes_to_a_bind_mount_stops_before_its_successor_star
         assert log.read_text().split() == ["start", "stop", "start", "stop", "start"]
     finally:
         lab.run(*compose, "down")
-
-
-def test_a_file_behaves_as_on_a_real_docker_engine(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
-    directory = tmp_path_factory.mktemp("d")  # short, because it holds a socket
-    with comparison.sides(lab, directory) as both:
-        difference = comparison.difference("everyday", both, directory)
-    assert not difference, difference

@@ -74,6 +74,17 @@ def covered_pairs(runs: Collection[StepRun]) -> set[Pair]:
     return {(min(one.name, other.name), max(one.name, other.name)) for one, other in overlapping}
 
 
+def generate(seed: int, count: int) -> list[list[str]]:
+    """Return the names of each round's steps."""
+    draw = Random(f"journey {seed}")
+    rounds: list[list[str]] = []
+    tried: set[Pair] = set()
+    for _ in range(count):
+        rounds.append(next_round(STEPS, tried, draw))
+        tried |= pairs_of(rounds[-1])
+    return rounds
+
+
 def next_round(steps: Mapping[str, Step], tried: Collection[Pair], draw: Random) -> list[str]:
     candidates = [_random_round(steps, draw) for _ in range(CANDIDATES)]
     if len(candidates[0]) == 1:  # a step that needs everything is in no pair, and would never win

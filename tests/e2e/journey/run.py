@@ -1,19 +1,19 @@
-"""Runs a journey on hosts that are up, and reports its verdict. It must run in the network namespace of their switch."""
+"""Starts the hosts of a journey, runs it, and reports its verdict."""
 
 from __future__ import annotations
 
-import json
 import pickle
 import time
 import traceback
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 from typing import Final
 
-from tests.e2e.journey import ending, plan, verdict
+from tests.e2e.compose import exampleimages
+from tests.e2e.journey import ending, plan, steps, verdict  # noqa: F401 - `steps` registers them
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.observer import Observer
 from tests.e2e.journey.opening import turn_everything_on, wait_until_served
@@ -25,27 +25,40 @@ from tests.e2e.journey.shop.project import open_shop
 from tests.e2e.journey.timeline import timeline
 from tests.e2e.journey.visitors import visiting, visitors_of
 from tests.e2e.monitored.receiver import receiving
-from tests.e2e.timelines import Harm, line, summarize
+from tests.e2e.timelines import Harm, line, new_directory, summarize
+from tests.support.netns import call_inside
 
 SHORT_DELAY_S: Final = 15  # until a step begins, if only the shop runs
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """With `rounds`, only those run. Otherwise new rounds begin for `minutes`. `tried` has the pairs of earlier runs.
-
-    With `releases`, only the shop runs, and new rounds begin until so many were shipped.
-    """
+    """The names of each round's steps, or else `releases`: only the shop runs, until so many were shipped."""
 
     seed: int
-    minutes: float
-    rounds: list[list[str]]
-    tried: set[Pair]
+    rounds: Sequence[list[str]] = ()
     releases: int = 0
 
 
-def travel(cluster: Cluster, options: Options) -> bool:
-    """Run a journey, and return whether it found no harm."""
+def assert_harmless(kind: type[Cluster], options: Options) -> None:
+    directory = new_directory("journey")
+    exampleimages.download()
+    with kind.hosts(directory, is_small=bool(options.releases)) as topology:
+        harms = call_inside(topology.switch, travel, kind, topology.name, directory, options)
+    assert not harms, "\n".join([f"see {directory / 'timeline.txt'}", *harms])
+
+
+def travel(kind: type[Cluster], name: str, directory: Path, options: Options) -> list[str]:
+    """Run a journey from the switch of the hosts with this name, and return a line for each kind of harm."""
+    cluster = kind(name, directory)
+    try:
+        cluster.open()
+        return _travel(cluster, options)
+    finally:
+        cluster.close()
+
+
+def _travel(cluster: Cluster, options: Options) -> list[str]:
     with receiving(cluster.topology) as receiver:
         shop = open_shop(cluster)
         if not options.releases:
@@ -58,12 +71,10 @@ def travel(cluster: Cluster, options: Options) -> bool:
         # The site had no visitors during the opening, so its autoscaler may be about to stop it.
         record.disruptions.append(Disruption(record.began, Kind.ASLEEP, SITE.name, ended=record.began))
         journey = Journey(cluster, record, receiver, Observer(cluster, receiver, record), visitors, shop)
-        rounds: list[list[str]] = []
         try:
             with journey.observer.running(), visiting(list(visitors.values())):
-                for names in _rounds(journey, options):
-                    rounds.append(names)
-                    if not _run_round(journey, names, f"{options.seed} {len(rounds)}"):
+                for number, names in enumerate(_rounds(journey, options), 1):
+                    if not _run_round(journey, names, f"{options.seed} {number}"):
                         break
                     _write_timeline(journey, [])
                 else:
@@ -71,24 +82,15 @@ def travel(cluster: Cluster, options: Options) -> bool:
                     _run_guarded(journey, "ending", last, Random(0))
         finally:
             record.ended = time.time()
-            is_harmless = _report(journey, options, rounds)
-    return is_harmless
+            harms = _report(journey, options)
+    return harms
 
 
 def _rounds(journey: Journey, options: Options) -> Iterator[list[str]]:
-    if options.rounds:
-        yield from options.rounds
-        return
+    yield from options.rounds
     draw = Random(f"journey {options.seed}")
-    if options.releases:
-        while journey.shop.shipped < options.releases:
-            yield plan.next_release_round(draw)
-        return
-    tried = set(options.tried)
-    while time.time() < journey.record.began + 60 * options.minutes:
-        names = plan.next_round(STEPS, tried, draw)
-        tried |= plan.pairs_of(names)
-        yield names
+    while options.releases and journey.shop.shipped < options.releases:
+        yield plan.next_release_round(draw)
 
 
 def _run_round(journey: Journey, names: list[str], seed: str) -> bool:
@@ -132,14 +134,14 @@ def _run_guarded(journey: Journey, name: str, function: plan.Function, random: R
     return True
 
 
-def _report(journey: Journey, options: Options, rounds: list[list[str]]) -> bool:
+def _report(journey: Journey, options: Options) -> list[str]:
     record = journey.record
     directory = journey.cluster.directory
     (directory / "record.pickle").write_bytes(pickle.dumps(record))
     harms = verdict.harms(record)
     _write_timeline(journey, harms)
     if not options.releases:
-        _report_pairs(directory, plan.covered_pairs(record.steps), options.tried)
+        _print_pairs(plan.covered_pairs(record.steps))
     failed = sum(bool(request.error) for request in record.requests)
     print(
         f"{len(record.steps)} steps in {(record.ended - record.began) / 60:.0f} minutes; {journey.shop.shipped} releases; "
@@ -151,15 +153,7 @@ def _report(journey: Journey, options: Options, rounds: list[list[str]]) -> bool
             new.append(harm)
     for reason in sorted({verdict.known_reason(record, harm) for harm in harms} - {""}):
         print(f"known fault: {reason}")
-    for when, text in summarize(new):
-        print(line(when, text, record.began))
-    print(f"{len(new)} harms; timeline: {directory / 'timeline.txt'}")
-    if new:
-        steps = f"--steps {' '.join('+'.join(names) for names in rounds)}"
-        print(
-            f"repeat it with: --seed {options.seed} {f'--releases {options.releases}' if options.releases else steps}"
-        )
-    return not new
+    return [line(when, text, record.began) for when, text in summarize(new)]
 
 
 def _write_timeline(journey: Journey, harms: list[Harm]) -> None:
@@ -167,11 +161,7 @@ def _write_timeline(journey: Journey, harms: list[Harm]) -> None:
     (journey.cluster.directory / "timeline.txt").write_text(text)
 
 
-def _report_pairs(directory: Path, covered: set[Pair], tried: set[Pair]) -> None:
-    possible = plan.possible_pairs(STEPS)
-    left = possible - covered - tried
-    (directory / "pairs.json").write_text(json.dumps(sorted(covered)))
-    for title, pairs in (("covered", covered), ("left", left)):
-        print(f"pairs {title}: {len(pairs)} of {len(possible)}")
-        for name in sorted({first for first, _ in pairs}):
-            print(f"  {name}: {', '.join(sorted(second for first, second in pairs if first == name))}")
+def _print_pairs(covered: set[Pair]) -> None:
+    print(f"pairs of steps that have met: {len(covered)} of {len(plan.possible_pairs(STEPS))}")
+    for name in sorted({first for first, _ in covered}):
+        print(f"  {name}: {', '.join(sorted(second for first, second in covered if first == name))}")

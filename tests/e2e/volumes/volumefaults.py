@@ -1,9 +1,7 @@
-"""Volumes with real data while what serves them fails, on a lab of its own.
-
-    python -m tests.e2e.volumes.volumefaults ["a node is drained"]…
+"""Faults of what serves volumes with real data.
 
 A writer counts, and says a number when it is on the disk of its claim; a bystander on the same node does the same.
-Then, one after the other:
+The faults are:
 
 - an agent is killed again and again while it sets up volumes
 - a node's power is cut while the writer writes
@@ -21,11 +19,8 @@ node without power).
 
 from __future__ import annotations
 
-import sys
-import tempfile
-from collections.abc import Callable
-from dataclasses import replace
-from pathlib import Path
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from steersman.document import Document
@@ -33,7 +28,7 @@ from steersman.types import Pod
 from steersman_common.volumes.local import DEFAULT_PARENT, LAYOUT
 from steersman_common.volumes.trash import PERIOD
 from steersman_node.volumes.pods.volumes import PROVISIONED_RECORDS
-from tests.e2e.raised import POLL_S, Lab, eventually, own_topology, pod, uptime
+from tests.e2e.raised import POLL_S, Lab, eventually, pod, uptime
 
 COUNT = (
     f"i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep {POLL_S / 2}; do i=$((i+1)); "
@@ -96,6 +91,12 @@ class VolumeFaults:
 
     def incarnation(self, name: str) -> Any:
         return self.lab.incarnations([self.lab.client.get(Pod, name, self.namespace)])
+
+    @contextmanager
+    def sparing_bystander(self) -> Iterator[None]:
+        before = self.incarnation("bystander")
+        yield
+        assert self.incarnation("bystander") == before, "the bystander has restarted"
 
     # --- the faults ---
 
@@ -273,42 +274,3 @@ class VolumeFaults:
     def why_pending(self, name: str) -> str:
         condition = self.lab.client.get(Pod, name, self.namespace).condition("PodScheduled")
         return condition.message if condition is not None else ""
-
-
-def main() -> int:
-    failed, wanted = 0, sys.argv[1:]
-    with tempfile.TemporaryDirectory(prefix="steersman-volumes-") as folder:
-        lab = Lab(replace(own_topology("v", 1, 2), shared_storage=True), Path(folder) / "config.yaml")
-        try:
-            lab.up("--shared-storage")
-            faults = VolumeFaults(lab, "default")
-            faults.start("writer", "bystander")
-            courses: dict[str, Callable[[], None]] = {
-                "an agent dies while it mounts": faults.agent_dies_while_mounting,
-                "a claim is deleted under its pod": faults.claim_is_deleted,
-                "a volume is full": faults.volume_is_full,
-                "a disk is full": faults.disk_is_full,
-                "a volume is orphaned": faults.volume_is_orphaned,
-                "a node is drained": faults.node_is_drained,
-                "two pods want one volume": faults.two_want_one,
-                "the power is cut": faults.power_is_cut,
-                "a node is lost": faults.node_is_lost,
-            }
-            for name, course in courses.items():
-                if wanted and name not in wanted:
-                    continue
-                before = faults.incarnation("bystander")
-                try:
-                    course()
-                    assert name in ("the power is cut", "a node is lost") or faults.incarnation("bystander") == before
-                    print(f"ok: {name}", flush=True)
-                except AssertionError as error:
-                    failed += 1
-                    print(f"FAILED: {name}: {error}", flush=True)
-        finally:
-            lab.down()
-    return min(failed, 1)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

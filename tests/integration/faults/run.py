@@ -1,7 +1,5 @@
 """A fault run: real members, real faults, writers and watchers throughout, and in the end the histories are checked.
 
-    python -m tests.integration.faults.run --seconds 60 --seed 1
-
 One fault at a time is begun, lasts a few seconds, and is healed; some overlap with the next. Which, where and when
 follows from the seed; what the members make of it does not, so a seed that failed may pass the next time: the history
 is kept for a look.
@@ -15,18 +13,12 @@ a join token and a service account's token that were made earlier still count, a
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import contextlib
 import json
-import os
 import random
-import shutil
 import signal
 import ssl
-import subprocess
-import sys
-import tempfile
 import time
 from collections import Counter
 from pathlib import Path
@@ -57,8 +49,7 @@ CLOCK_JUMPS_S = (3 * 3600.0, -3 * 3600.0, 30 * 86_400.0, -120.0)
 class Run:
     """One run, inside the clients' namespace."""
 
-    def __init__(self, site: Site, seconds: float, seed: int, only: str = "") -> None:
-        self.only = only.split(",") if only else []
+    def __init__(self, site: Site, seconds: float, seed: int) -> None:
         self.site = site
         self.seconds = seconds
         self.dice = random.Random(seed)
@@ -139,7 +130,6 @@ class Run:
         if self.site.hosts[0].shim.exists():
             faults += [self.disk_fails, self.disk_slow, self.clock_jumps]
         kinds = [*faults, self.hand_over, self.save, self.replace]
-        kinds = [kind for kind in kinds if not self.only or kind.__name__ in self.only]
         deck: list[Any] = []
         renewed_at = self.now()
         while (
@@ -154,7 +144,7 @@ class Run:
                 renewed_at = self.now()
             if not deck:
                 deck = self.dice.sample(kinds, len(kinds))
-                if not self.only and self.dice.random() < 0.5:
+                if self.dice.random() < 0.5:
                     deck.insert(self.dice.randrange(len(deck)), self.kill_all)
             fault = deck.pop()
             self.faults[fault.__name__] += 1
@@ -500,55 +490,14 @@ class Run:
             raise BrokenPromiseError(problem)
 
 
-async def inside(site: Site, seconds: float, seed: int, only: str) -> dict[str, Any]:
-    run = Run(site, seconds, seed, only)
-    try:
-        return await run.run()
-    finally:
-        await run.close()
+def run_inside(prefix: str, folder: Path, seconds: float, seed: int) -> dict[str, Any]:
+    """Run on a site that is built, from the network namespace of its switch. Raises BrokenPromiseError."""
 
-
-def main() -> int:
-    """Build the site, run inside it, take it down. The last line printed is the verdict as JSON."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seconds", type=float, default=60.0)
-    parser.add_argument("--minutes", type=float, default=0.0)
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--only", default="", metavar="NAMES", help="These faults alone, as kill,clock_jumps.")
-    parser.add_argument("--keep", action="store_true", help="Keep logs and data.")
-    parser.add_argument("--inside", nargs=2, metavar=("PREFIX", "FOLDER"), help=argparse.SUPPRESS)
-    given = parser.parse_args()
-    seconds = given.minutes * 60 or given.seconds
-    if given.inside:
-        prefix, folder = given.inside
+    async def run_and_close() -> dict[str, Any]:
+        run = Run(Site(prefix, folder), seconds, seed)
         try:
-            verdict = asyncio.run(inside(Site(prefix, Path(folder)), seconds, given.seed, given.only))
-        except BrokenPromiseError as violation:
-            print(f"seed {given.seed}: {violation}\nlogs in {folder}", file=sys.stderr)
-            return 1
-        print(json.dumps({"seed": given.seed, "seconds": seconds, **verdict}))
-        return 0
-    folder = Path(tempfile.mkdtemp(prefix="stfaults-"))
-    prefix = f"stf{os.urandom(3).hex()}"
-    site = Site(prefix, folder)
-    code = 1
-    try:
-        site.build()
-        argv = [
-            *("ip", "netns", "exec", site.switch, sys.executable),
-            *("-m", "tests.integration.faults.run"),
-            *("--seconds", str(seconds)),
-            *("--seed", str(given.seed)),
-            *("--only", given.only),
-            *("--inside", prefix, str(folder)),
-        ]
-        code = subprocess.run(argv, check=False).returncode
-    finally:
-        site.clear()
-        if code == 0 and not given.keep:
-            shutil.rmtree(folder)
-    return code
+            return await run.run()
+        finally:
+            await run.close()
 
-
-if __name__ == "__main__":
-    sys.exit(main())
+    return asyncio.run(run_and_close())

@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
+import os
+from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.release
+from tests.integration.faults.hosts import Site
+from tests.integration.faults.run import LEAST_FAULTS, LEAST_WRITES, run_inside
+from tests.support import depth
+from tests.support.netns import call_inside
 
-SECONDS = 12  # a few faults; `python -m tests.integration.faults.run --minutes N` goes on for longer
+pytestmark = [pytest.mark.release, pytest.mark.no_retry]
 
 
-def test_real_members_keep_their_promises_under_real_faults():
-    argv = [sys.executable, "-m", "tests.integration.faults.run", "--seconds", str(SECONDS), "--seed", "7"]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
-    verdict = json.loads(done.stdout.splitlines()[-1])
-    assert sum(verdict["faults"].values()) >= 2
-    assert verdict["acknowledged"] > 50
-    assert verdict["events"] > verdict["acknowledged"]  # several watchers
+@pytest.mark.parametrize(("seed", "seconds"), [(7, 12), (1, depth.scaled(300))], ids=["short", "long"])
+def test_real_members_keep_their_promises_under_real_faults(seed: int, seconds: int, tmp_path: Path) -> None:
+    prefix = f"stf{os.urandom(3).hex()}"
+    site = Site(prefix, tmp_path)
+    try:
+        site.build()
+        outcome = call_inside(site.switch, run_inside, prefix, tmp_path, seconds, seed + depth.seed())
+    finally:
+        site.clear()
+    print(outcome)
+    assert sum(outcome["faults"].values()) >= LEAST_FAULTS
+    assert outcome["acknowledged"] > LEAST_WRITES
+    assert outcome["events"] > outcome["acknowledged"]  # several watchers

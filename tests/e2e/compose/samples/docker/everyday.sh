@@ -1,4 +1,4 @@
-# The sample that ./check runs: names, users, volumes, health and dollar signs.
+# What most projects use: names, users, volumes, health and dollar signs.
 file <<'END'
 services:
   my_db:
