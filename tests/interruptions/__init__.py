@@ -13,14 +13,12 @@
     def test_an_interrupted_move_can_be_repeated():
         interrupt_each_step(moving, sample=4)
 
-`STEERSMAN_INTERRUPTIONS` selects the points: `all`, the size of the sample, or one point from a failure, such as `'kill
-at Objects.Patch #2'`.
+`--seed` selects another sample of the points, and `--scale` a larger one. `--scale 1000` tries them all.
 """
 
 from __future__ import annotations
 
 import difflib
-import os
 import random
 import traceback
 from collections.abc import Callable, Mapping, Sequence
@@ -30,6 +28,7 @@ from pprint import pformat
 
 from tests.interruptions.runner import Command, Result, run
 from tests.interruptions.steps import Fault, Point
+from tests.support import depth
 
 __all__ = ["Fault", "Point", "Result", "Scenario", "interrupt_each_step", "run"]
 
@@ -67,7 +66,6 @@ def interrupt_each_step(
     """Try interruption points, each in a new scenario from `prepare`. Return them, or raise AssertionError.
 
     Of the points that `where` accepts, this tries a seeded sample and those whose IDs are in `always`.
-    STEERSMAN_INTERRUPTIONS overrides that with `all`, the size of the sample, or the ID of one point.
     """
     with prepare() as scenario:
         baseline = run(scenario.command, scenario.env, prefix=scenario.prefix)
@@ -93,12 +91,10 @@ def interrupt_each_step(
 
 
 def _choose(points: list[Point], sample: int, always: Sequence[str]) -> list[Point]:
-    setting = os.environ.get("STEERSMAN_INTERRUPTIONS") or str(sample)
-    if not setting.isdigit():
-        return [point for point in points if setting in ("all", point.id)]
     ids = sorted(point.id for point in points)
     assert set(always) <= set(ids), f"the command has no such points: {set(always) - set(ids)}"
-    chosen = {*always, *random.Random(0).sample(ids, min(int(setting), len(ids)))}
+    size = depth.scaled(sample + 1) - 1  # an empty sample grows too
+    chosen = {*always, *random.Random(depth.seed()).sample(ids, min(size, len(ids)))}
     return [point for point in points if point.id in chosen]
 
 

@@ -1,4 +1,4 @@
-"""Backups in a directory, restored and moved with the real commands. S3, SFTP and new hosts: ./check backup."""
+"""Backups in a directory, restored and moved with the real commands. Other modules test S3, SFTP and new hosts."""
 
 from __future__ import annotations
 

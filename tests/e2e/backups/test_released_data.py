@@ -1,6 +1,6 @@
 """This version takes over each release's stopped lab with its backups and trash, and restores each release's snapshot.
 
-Each release is installed from Git's history, so this runs only with STEERSMAN_RELEASED=1. The quicker tests of stored
+Each release is installed from Git's history. The quicker tests of stored
 data use the samples of tests/compatibility/released_data.py.
 """
 
@@ -23,7 +23,7 @@ from tests.e2e.sampledata import repository_flags
 from tests.support.ports import free_ports
 from tests.support.releases import RELEASES, released_steer, releases_since
 
-pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
+pytestmark = [pytest.mark.release, pytest.mark.needs("history")]
 
 FILL = """for d in /image /directory; do cd $d; head -c 300000 /dev/urandom >rows; ln rows hard; ln -s rows soft
 chown 70:71 rows; chmod 640 rows; mkdir empty; done; head -c 4096 /dev/urandom >/dev/block; sync /dev/block"""

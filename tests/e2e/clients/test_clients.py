@@ -256,9 +256,8 @@ def test_ansibles_kubernetes_modules_work(lab: Lab, namespace: str, tmp_path: Pa
         "node": lab.topology.workers[-1].name,
         "image": BUSYBOX,
     }
-    skipped = () if os.environ.get("STEERSMAN_ANSIBLE") == "all" else ("--skip-tags", "more")
     done = subprocess.run(
-        ["ansible-playbook", "-i", "localhost,", "-e", json.dumps(variables), *skipped, str(HERE / "playbook.yaml")],
+        ["ansible-playbook", "-i", "localhost,", "-e", json.dumps(variables), str(HERE / "playbook.yaml")],
         capture_output=True,
         text=True,
         env=environment,

@@ -26,7 +26,7 @@ from tests.support import copies
 from tests.support.manual import DEPLOY_GUIDE, FIRST_HOUR, PAGES, blocks
 from tests.support.reader import Reader
 
-# Plain `./check` runs only these pages. `./check --changed` runs any page that has changed.
+# Plain `./check` runs only these pages.
 SAMPLED_PAGES = ("docs/guides/keep-data.md", "docs/guides/steer.md", "docs/start/install.md")
 # The pages' lab is called `lab`, and so may be a developer's. This `steer` directs `steer lab` at the test's own lab.
 # Other commands are forked from a process that has imported everything, which saves CPU time.

@@ -1,10 +1,7 @@
-"""Compose files in the forms that people know best, each up, asked and down. In the check one of them; all with
-STEERSMAN_COMPOSE=all.
-"""
+"""Compose files in the forms that people know best: each is started, asked and removed."""
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
@@ -27,7 +24,6 @@ ANSWERS = {
     "development": ("app", "app(my change)"),
     "aliases": ("web", "web(db() db())"),
 }
-PLAYED = ANSWERS if os.environ.get("STEERSMAN_COMPOSE") == "all" else ["voting"]
 
 
 @pytest.mark.parametrize("name", ANSWERS)
@@ -36,7 +32,7 @@ def test_every_key_of_the_samples_has_an_effect(name: str) -> None:
     assert convert(project, local=True).left_out == ()
 
 
-@pytest.mark.parametrize("name", PLAYED)
+@pytest.mark.parametrize("name", ANSWERS)
 @pytest.mark.release
 def test_a_sample_answers(lab: Lab, name: str) -> None:
     compose = ("compose", "-f", str(SAMPLES / f"{name}.yaml"), "-p", name)

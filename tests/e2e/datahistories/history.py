@@ -8,7 +8,6 @@ leaves out others. An action first runs the steps that it needs, or does nothing
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
 import signal
@@ -58,8 +57,7 @@ def action(weight: float = 1, theme: str = "", urgent_if: Situation = lambda _: 
     """Register an action. Every history has the actions without a theme."""
 
     def register(step: Step) -> Step:
-        if re.search(os.environ.get("STEERSMAN_DATA_ACTIONS", ""), step.__name__):
-            ACTIONS.append(Action(step, weight, theme, urgent_if))
+        ACTIONS.append(Action(step, weight, theme, urgent_if))
         return step
 
     return register

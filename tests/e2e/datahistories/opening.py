@@ -29,7 +29,7 @@ def new_history(
     draw = Random(f"lab {seed}")
     themes = choose_themes(draw)
     eviction = installed_thresholds(has_images=draw.random() < 0.6)
-    print(f"=== STEERSMAN_DATA_SEED={seed}: {themes}, {eviction}", flush=True)
+    print(f"=== seed {seed}: {themes}, {eviction}", flush=True)
     flags = [*LAB_FLAGS, eviction.flag, *(["--shared-storage"] if themes.get(SHARED) else [])]
     with raised("j", 1, 2, directory, *flags, store="embedded") as lab:
         lab.steer("image", "remove", *(f"registry.lab/guestbook/{image}" for image in SAMPLE_IMAGES))

@@ -1,8 +1,9 @@
-"""From a folder with a Dockerfile to a pod, and to its next version. STEERSMAN_BUILDER names the builder."""
+"""From a folder with a Dockerfile to a pod, and to its next version."""
 
 import json
 import os
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ from tests.e2e.raised import Lab
 
 pytestmark = pytest.mark.release
 
-BUILDER = os.environ["STEERSMAN_BUILDER"]
+BUILDERS = ["buildah", "docker", pytest.param("podman", marks=pytest.mark.needs("podman"))]
 DOCKERFILE = """FROM busybox
 ARG VERSION
 RUN echo "$VERSION" > /version
@@ -20,28 +21,26 @@ CMD ["sleep", "1000"]
 """
 
 
-@pytest.fixture(scope="module", autouse=True)
-def private_engine(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+@pytest.fixture(scope="module", autouse=True, params=BUILDERS)
+def builder(request: pytest.FixtureRequest, lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Docker builds in an engine of its own, because the machine's engine is online and has the user's images."""
-    if BUILDER != "docker":
-        yield
-        return
-    with (
-        dockerengine.engine(tmp_path_factory.mktemp("docker") / "engine") as engine,
-        pytest.MonkeyPatch.context() as patch,
-    ):
-        inherited = {
-            name: value for name, value in lab.environment.items() if not name.startswith(("DOCKER_", "BUILDX_"))
-        }
-        patch.setattr(lab, "environment", inherited | engine.variables)
+    environment = {
+        name: value for name, value in lab.environment.items() if not name.startswith(("DOCKER_", "BUILDX_"))
+    }
+    environment["STEERSMAN_BUILDER"] = request.param
+    with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
+        if request.param == "docker":
+            engine = stack.enter_context(dockerengine.engine(tmp_path_factory.mktemp("docker") / "engine"))
+            environment |= engine.variables
+        patch.setattr(lab, "environment", environment)
         yield
 
 
 def build(lab: Lab, *arguments: str) -> str:
-    """Build with the named builder, and return the standard output."""
+    """Build with the selected builder, and return the standard output."""
     done = lab.run("image", "build", *arguments)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert f"Building with {BUILDER}" in done.stderr
+    assert f"Building with {lab.environment['STEERSMAN_BUILDER']}" in done.stderr
     return done.stdout
 
 

@@ -1,14 +1,12 @@
 """After the README's commands, an application scales on its own metric, and each outage sends one message.
 
 The lab has three members and two nodes. Prometheus and Alertmanager are real, with the intervals that users get.
-`STEERSMAN_OUTAGE_HOSTS` selects the hosts that lose power, as in `control-1,prometheus`. `prometheus` is the node that
-runs Prometheus, and `spare` is the other one. The times are printed. The time to a message is mostly the waiting time of
-a rule and of Alertmanager, so it hardly depends on the machine.
+Each host loses power in turn. `prometheus` is the node that runs Prometheus, and `spare` is the other one. The times are
+printed. The time to a message is mostly the waiting time of a rule and of Alertmanager, so it hardly depends on the machine.
 """
 
 from __future__ import annotations
 
-import os
 import shlex
 import time
 from collections.abc import Callable, Iterator
@@ -26,7 +24,8 @@ from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.release, pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
 
-HOSTS = os.environ.get("STEERSMAN_OUTAGE_HOSTS", "control-1,control-2,control-3,spare,prometheus").split(",")
+OTHER_HOSTS = ("control-1", "control-2", "control-3", "spare")  # six minutes each
+HOSTS = [*(pytest.param(host, marks=pytest.mark.unbounded) for host in OTHER_HOSTS), "prometheus"]
 MESSAGE_WITHIN_S = 120
 QUIET_S = 90  # how long to watch for a further message, during an outage and after it
 TEST_MESSAGES = [[TEST_ALERT], [TEST_ALERT]]  # from Prometheus and from the standby

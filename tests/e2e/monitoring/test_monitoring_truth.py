@@ -1,13 +1,11 @@
 """Alerts and dashboards tell the truth: while the cluster is healthy, during a fault, and after its repair.
 
-A real Prometheus 3 runs with the intervals and rules that users get. `STEERSMAN_MONITORING_FAULTS=all` adds the faults
-that do not fit into ten minutes. The time to each alert is printed. It is taken from Prometheus' own record of the alert,
-and is mostly the rule's waiting time, so it hardly depends on the machine.
+A real Prometheus 3 runs with the intervals and rules that users get. The time to each alert is printed. It is taken
+from Prometheus' own record of the alert, and is mostly the rule's waiting time, so it hardly depends on the machine.
 """
 
 from __future__ import annotations
 
-import os
 import shlex
 import time
 from collections import Counter
@@ -26,7 +24,7 @@ from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.release, pytest.mark.needs("prometheus3"), pytest.mark.timeout(1800)]
 
-FAULTS = faults.ALL if os.environ.get("STEERSMAN_MONITORING_FAULTS") == "all" else faults.SAMPLE
+FAULTS = [fault if fault in faults.SAMPLE else pytest.param(fault, marks=pytest.mark.unbounded) for fault in faults.ALL]
 PAGE = 5  # the most alerts that one cause may have
 SELECTIONS = {  # the variables of the dashboards that show a part of the cluster
     "workloads": {"namespace": SHOP},

@@ -1,9 +1,8 @@
-"""Ordinary rollouts send no message. `STEERSMAN_ROLLOUT_MINUTES` sets how long they go on."""
+"""Ordinary rollouts send no message."""
 
 from __future__ import annotations
 
 import itertools
-import os
 import time
 from pathlib import Path
 
@@ -11,8 +10,9 @@ import pytest
 
 from tests.e2e.monitored.readme import followed
 from tests.e2e.raised import ROOT, eventually
+from tests.support import depth
 
-MINUTES = float(os.environ.get("STEERSMAN_ROLLOUT_MINUTES", "30"))
+MINUTES = depth.scaled(10)
 pytestmark = [
     pytest.mark.release,
     pytest.mark.needs("prometheus3"),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from ipaddress import ip_address
 from typing import Any
 
@@ -19,7 +18,7 @@ from tests.world.pebble import pebble
 
 pytestmark = pytest.mark.release
 
-MEMBERS = os.environ.get("STEERSMAN_E2E_MEMBERS", "3")
+MEMBERS = "3"
 LIFETIME_S = 60
 NGINX = "nginx.ingress.kubernetes.io"
 

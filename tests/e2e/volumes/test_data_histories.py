@@ -3,9 +3,7 @@
 `datahistories.promises` and `datahistories.model` have the invariants. Each history has a seed and a lab of its own.
 A seed repeats the choices, but not the timing. Histories are not shrunk, because every attempt would take minutes.
 
-STEERSMAN_DATA_STEPS is the least number of steps, and STEERSMAN_DATA_SEED the seed of the first history.
-STEERSMAN_DATA_THEMES and STEERSMAN_DATA_ACTIONS are regular expressions that select the themes and the actions.
-STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or GlusterFS, as the suite `data-histories` does.
+A history has the actions without a theme, and those of the themes that its kind (`KINDS`) chooses. Among them are:
 
 - `database`: PostgreSQL writes during backups and clones. Each copy is compared with a ledger of acknowledged rows,
   and checked with `pg_amcheck`.
@@ -29,20 +27,15 @@ STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or Glu
 - `large-disks`: The disks have 1,600 MiB instead of 400, and the actions also use replicated volumes.
 - `operators`: A custom resource that has its primary in its status is deleted, and the deletion is undone.
 
-Nodes have the eviction thresholds of an installed host. A fault names its seed, and the run continues. Each further
-history takes the next seed, so start parallel runs at least 100 seeds apart. This repeats one history and prints its
-steps:
+Nodes have the eviction thresholds of an installed host. This runs four histories of each kind, and prints their steps:
 
-    STEERSMAN_DATA_FULL=1 STEERSMAN_DATA_SEED=17 STEERSMAN_DATA_STEPS=60 pytest -s THIS_FILE
+    ./check tests/e2e/volumes/test_data_histories.py -s --seed 100 --scale 4
 """
 
 from __future__ import annotations
 
-import os
-import re
 import time
-from itertools import count
-from pathlib import Path
+from collections.abc import Callable
 from random import Random
 
 import pytest
@@ -51,14 +44,14 @@ from tests.e2e.datahistories import steps
 from tests.e2e.datahistories.history import ACTIONS, LARGE_DISKS
 from tests.e2e.datahistories.model import Report
 from tests.e2e.datahistories.opening import SHARED, new_history
+from tests.support import depth
 from tests.support.patience import PATIENCE_S, TEST_S
 
-STEPS = int(os.environ.get("STEERSMAN_DATA_STEPS", "12"))
-FIRST_SEED = int(os.environ.get("STEERSMAN_DATA_SEED", "1"))
-HISTORY_STEPS = 60
-MOST_ACTIONS = 2000  # of a history: the selected actions may all have nothing to do
-IS_FULL = os.environ.get("STEERSMAN_DATA_FULL") == "1"
-FULL_THEMES = {
+STEPS = 60
+SHORT_STEPS = 12
+MOST_ACTIONS = 2000  # of a history: the chosen actions may all have nothing to do
+# These take longer, or need PostgreSQL or GlusterFS.
+LONG_THEMES = {
     "classes",
     "database",
     "dead-nodes",
@@ -75,40 +68,61 @@ FULL_THEMES = {
     LARGE_DISKS,
     SHARED,
 }
+THEMES = sorted(({action.theme for action in ACTIONS} | LONG_THEMES) - {""})
+
+Factors = dict[str, float]  # for the weights of each theme's actions
 
 
-def choose_themes(draw: Random) -> dict[str, float]:
-    """Return a factor for each theme. Rare combinations of steps are more likely if a history leaves out others."""
-    themes = sorted(({action.theme for action in ACTIONS} | FULL_THEMES) - {""})
-    if selection := os.environ.get("STEERSMAN_DATA_THEMES"):
-        return {theme: 2 for theme in themes if re.search(selection, theme)}
-    factors = {theme: draw.choice([0, 1, 2]) for theme in themes if IS_FULL or theme not in FULL_THEMES}
+def short_themes(draw: Random) -> Factors:
+    return {theme: draw.choice([0, 1, 2]) for theme in THEMES if theme not in LONG_THEMES}
+
+
+def mixed_themes(draw: Random) -> Factors:
+    """Rare combinations of steps are more likely if a history leaves out some themes."""
+    factors = {theme: draw.choice([0, 1, 2]) for theme in THEMES}
     # A clock that jumps would start scheduled backups between the steps, and GlusterFS does not run with a fake one.
-    for theme in draw.choice([["clocks"], ["clocks"], ["schedules", SHARED]]) if IS_FULL and factors["clocks"] else ():
-        factors[theme] = 0
-    factors["failover"] = factors[LARGE_DISKS] = 0  # they have their own suites: replicated volumes need true clocks
+    if factors["clocks"]:
+        for theme in draw.choice([["clocks"], ["clocks"], ["schedules", SHARED]]):
+            factors[theme] = 0
+    factors["failover"] = factors[LARGE_DISKS] = 0  # replicated volumes need true clocks
     return factors
 
 
-def run_history(seed: int, length: int, directory: Path, report: Report) -> None:
-    with new_history(seed, choose_themes, directory, report) as user:
+def failover_themes(_: Random) -> Factors:
+    return {"failover": 2}
+
+
+def full_disk_themes(_: Random) -> Factors:
+    return dict.fromkeys(("uploads", "runaway", "old-images", LARGE_DISKS), 2)
+
+
+KINDS = [
+    pytest.param(short_themes, SHORT_STEPS, id="short"),
+    pytest.param(mixed_themes, STEPS, id="mixed", marks=pytest.mark.needs("postgresql", "glusterfs")),
+    pytest.param(failover_themes, STEPS, id="failover", marks=pytest.mark.needs("postgresql")),
+    pytest.param(full_disk_themes, STEPS, id="full-disks", marks=pytest.mark.needs("postgresql")),
+]
+
+
+@pytest.mark.release
+@pytest.mark.no_retry
+@pytest.mark.timeout(TEST_S + STEPS * PATIENCE_S / 10)
+@pytest.mark.parametrize("seed", [1 + seed for seed in depth.seeds(1)])
+@pytest.mark.parametrize(("choose_themes", "length"), KINDS)
+def test_no_history_of_commands_loses_or_mixes_up_data(
+    choose_themes: Callable[[Random], Factors], length: int, seed: int, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    report, started = Report(), time.monotonic()
+    with new_history(seed, choose_themes, tmp_path_factory.mktemp("history"), report) as user:
         steps.claims.reinstall(user)
         if user.chance(0.7):
             steps.backups.back_up(user)
         for _ in range(MOST_ACTIONS):
             if user.model.steps < length:
                 user.act()
-
-
-@pytest.mark.timeout(TEST_S + STEPS * PATIENCE_S / 10)
-@pytest.mark.release
-def test_no_history_of_commands_loses_or_mixes_up_data(tmp_path_factory: pytest.TempPathFactory) -> None:
-    report, seeds = Report(), count(FIRST_SEED)
-    started = time.monotonic()
-    while report.steps < STEPS:
-        run_history(next(seeds), min(STEPS, HISTORY_STEPS), tmp_path_factory.mktemp("history"), report)
     print(*(f"{command}: {dict(outcomes)}" for command, outcomes in sorted(report.outcomes.items())), sep="\n")
     for name, seconds in report.action_seconds.most_common():
         print(f"{name}: {report.action_steps[name]} steps in {seconds:.0f} s")
     print(f"{report.steps} steps in {time.monotonic() - started:.0f} s, {len(report.faults)} faults")
     assert not report.faults, "\n".join(report.faults)
+    assert report.steps >= length

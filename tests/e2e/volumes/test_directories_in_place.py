@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import random
 import shutil
 from collections.abc import Callable, Iterator
@@ -15,9 +14,10 @@ from steersman_common.volumes import inplace
 from steersman_lab.restrictions import BACKUP_DIRECTORY
 from tests.e2e.advice import follow
 from tests.e2e.raised import BUSYBOX, Lab, eventually, own_topology
+from tests.support import depth
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
-SEED = int(os.environ.get("STEERSMAN_DATA_SEED", "1"))
+SEED = 1 + depth.seed()
 HOME, OTHER = "node-2", "node-1"
 # The last two are named like the image and the description of a provisioned volume.
 FILL = (

@@ -65,7 +65,7 @@ def cluster(tmp_path: Path) -> Iterator[Lab]:
         lab.down()
 
 
-def test_an_interrupted_recovery_can_be_repeated(cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_recovery_can_be_repeated(cluster: Lab, tmp_path: Path) -> None:
     lab, document = cluster, database()
     template, claims = document["spec"]["template"], document["spec"]["volumeClaimTemplates"]
     claims.append({**claims[0], "metadata": {"name": "wal"}})
@@ -98,5 +98,6 @@ def test_an_interrupted_recovery_can_be_repeated(cluster: Lab, tmp_path: Path, m
         environment = {"STEERSMAN_CONFIG": os.fspath(lab.config)}
         yield Scenario(partial(recover, tmp_path, namespace), partial(state, namespace), env=environment)
 
-    monkeypatch.delenv("STEERSMAN_INTERRUPTIONS", raising=False)  # each point needs a namespace
-    assert len(interrupt_each_step(prepare, sample=0, always=POINTS)) == len(POINTS)
+    # Only these points at any scale, because each needs a namespace.
+    tried = interrupt_each_step(prepare, where=lambda point: point.id in POINTS, always=POINTS)
+    assert len(tried) == len(POINTS)

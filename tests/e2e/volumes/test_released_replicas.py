@@ -1,12 +1,11 @@
 """The failover copies of 0.8.0, which are reserved, keep flowing in this version, and beside the previous release.
 
-Both releases are installed from Git's history, so this runs only with STEERSMAN_RELEASED=1.
+Both releases are installed from Git's history.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import tempfile
 from contextlib import suppress
 from pathlib import Path
@@ -22,7 +21,7 @@ from tests.e2e.raised import BUSYBOX, eventually
 from tests.e2e.releasedlab import ReleasedLab, released_lab
 from tests.support.releases import RELEASES, released_steer
 
-pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
+pytestmark = [pytest.mark.release, pytest.mark.needs("history")]
 
 NAMESPACE = "default"
 OTHER_NODE = {"node-1": "node-2", "node-2": "node-1"}

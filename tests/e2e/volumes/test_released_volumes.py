@@ -1,12 +1,11 @@
 """The disk images of 0.9.0 open and become directories, and a rollback to 0.9.0 mounts the new and the moved volumes.
 
-That release is installed from Git's history, so this runs only with STEERSMAN_RELEASED=1.
+That release is installed from Git's history.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 from pathlib import Path
 
@@ -20,7 +19,7 @@ from tests.e2e.raised import BUSYBOX, Lab, eventually
 from tests.e2e.sampledata import repository_flags
 from tests.support.releases import RELEASES, released_steer
 
-pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
+pytestmark = [pytest.mark.release, pytest.mark.needs("history")]
 
 NODE, OTHER_NODE = "node-1", "node-2"
 FILL = (

@@ -1,10 +1,9 @@
-"""The platforms of built images, with a real builder and a real member. STEERSMAN_BUILDER names the builder.
+"""The platforms of built images, with a real builder and a real member.
 
 The nodes are only objects, and nothing needs an emulator. Each base image has a file that names its platform.
 """
 
 import json
-import os
 import shutil
 import tarfile
 from dataclasses import replace
@@ -32,6 +31,7 @@ pytestmark = [
     pytest.mark.release,
     pytest.mark.skipif(Platform.local().architecture != "amd64", reason="arm64 stands for the foreign CPU"),
 ]
+also_with_docker = pytest.mark.parametrize("private_builder", ["buildah", "docker"], indirect=True)
 
 APP = parse("app:v1")
 COPY_ONLY = "FROM base:v1\nCOPY page /\n"
@@ -52,12 +52,14 @@ def base_image(architecture):
 
 
 @pytest.fixture(scope="module")
-def private_builder(tmp_path_factory):
-    """The builder has a store of its own, whose cache the tests share."""
+def private_builder(request, tmp_path_factory):
+    """The builder has a store of its own, whose cache the tests share. It is buildah, unless a parameter names another."""
+    program = getattr(request, "param", "buildah")
     directory = tmp_path_factory.mktemp("builder")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(foreign, "EMULATORS", directory / "no-emulators")
-        if os.environ["STEERSMAN_BUILDER"] == "docker":
+        patch.setenv("STEERSMAN_BUILDER", program)
+        if program == "docker":
             with dockerengine.engine(directory / "engine") as engine:
                 for name, value in engine.variables.items():
                     patch.setenv(name, value)
@@ -186,6 +188,7 @@ async def test_another_build_of_the_same_name_is_not_stored_instead(cluster, nod
     assert stored(cluster, "page") == {"amd64": context.name}
 
 
+@also_with_docker
 async def test_an_image_is_built_for_the_nodes_instead_of_this_machine(cluster, nodes, build):
     await nodes("arm64")
     assert build(COPY_ONLY) == ""
@@ -231,6 +234,7 @@ def test_the_cache_does_not_return_the_image_of_another_platform(cluster, build)
         assert list(stored(cluster, "page")) == [expected]
 
 
+@also_with_docker
 def test_a_stage_keeps_its_platform_after_a_stage_for_this_machine(cluster, build):
     dockerfile = """\
 FROM base:v1 AS runtime
@@ -243,7 +247,6 @@ COPY --from=base:v1 /base /copied
     assert [stored(cluster, file)["arm64"] for file in ("base", "builder", "copied")] == ["arm64", "amd64", "arm64"]
 
 
-@pytest.mark.skipif(os.environ["STEERSMAN_BUILDER"] == "docker", reason="Docker's engine cannot reach the registry")
 async def test_a_public_base_for_another_cpu_is_not_relabelled(cluster, nodes, build, tmp_path, monkeypatch):
     await nodes("arm64")
     with docker_registry(tmp_path) as url:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import random
 import subprocess
 from contextlib import AsyncExitStack, suppress
@@ -11,12 +10,13 @@ from pathlib import Path
 
 import aiohttp
 
+from tests.support import depth
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
 
 PROMETHEUS_3 = str(Path(__file__).parents[3] / ".tools/prometheus/usr/bin/prometheus")
-SEED = int(os.environ.get("STEERSMAN_QUERY_SEED", "1"))
-QUERIES = int(os.environ.get("STEERSMAN_QUERIES", "400"))
+SEED = 1 + depth.seed()
+QUERIES = depth.scaled(400)
 NOW = 1_700_000_400
 NAMES = ("jobs", "sum", "target_info")
 STRINGS = ('"a"', "'b'", "`a`", '""', '"bank"', '"shop"', r'"\x61"', r'"a\"} or jobs{x=\""', "'\"#'", "`\\`", '"é\\n"')

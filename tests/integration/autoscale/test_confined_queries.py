@@ -2,7 +2,7 @@
 
 Two real Prometheus servers hold the same recorded series of the namespace `shop`. The second also has series of the
 same names in another namespace, and in none. The user's text on the first server must give the same result as the
-restricted text on the second. `STEERSMAN_QUERY_SEED` and `STEERSMAN_QUERIES` select other queries, and more.
+restricted text on the second. `--seed` and `--scale` select other queries, and more.
 """
 
 from __future__ import annotations

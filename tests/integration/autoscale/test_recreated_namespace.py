@@ -1,7 +1,7 @@
 """A generated query reads nothing from before its namespace was created, and otherwise keeps its value.
 
 Real Prometheus servers hold the same samples since the namespace's creation, and different ones before it. The first has
-none, so it shows what the uncut query should give. `STEERSMAN_QUERY_SEED` and `STEERSMAN_QUERIES` select other queries.
+none, so it shows what the uncut query should give. `--seed` and `--scale` select other queries.
 """
 
 from __future__ import annotations

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime as dt
-import os
 import random
 import subprocess
 from collections.abc import Sequence
@@ -23,10 +22,10 @@ from steersman_storage.backup.saving import finishing
 from steersman_storage.backup.verifying import repositorycheck, verification
 from tests.integration.backup.layered import Volume, change, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
+from tests.support import depth
 
 PHOTO_BYTES = 500_000
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_LAYER_SEEDS", "1")))
+SEEDS = depth.seeds(1)
 STEPS = 14
 
 

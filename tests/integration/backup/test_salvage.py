@@ -2,9 +2,6 @@
 
 The judge generates volumes, histories of backups and damage. It reads the layers with `tarfile` before the damage, so it
 knows which files lie outside the destroyed pieces. Salvage must return exactly those, or say why not.
-To repeat a seed:
-
-    STEERSMAN_FIRST_SEED=17 STEERSMAN_SALVAGE_SEEDS=1 pytest tests/integration/backup/test_salvage.py -k generated
 """
 
 from __future__ import annotations
@@ -32,12 +29,12 @@ from steersman_storage.backup.verifying import rotation, verification
 from tests.integration.backup.layered import Volume, describe
 from tests.integration.backup.twovolumes import steer_backup
 from tests.integration.volumes.transfers import TransferHost
+from tests.support import depth
 from tests.support.restic import create_repository
 from tests.support.resticdamage import DELETE, FLIP, KINDS, Piece, Repository, damage, is_hit
 
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_SALVAGE_SEEDS", "6")))
-PHOTOS = int(os.environ.get("STEERSMAN_SALVAGE_PHOTOS", "60"))
+SEEDS = depth.seeds(6)
+PHOTOS = 60
 PHOTO_BYTES = 250_000
 
 

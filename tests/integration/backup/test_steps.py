@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 from pathlib import Path
 from unittest.mock import Mock
@@ -16,12 +15,12 @@ from steersman_storage.backup.repository.restic import Restic
 from steersman_storage.backup.saving import incremental
 from tests.integration.backup.layered import Volume, change, describe
 from tests.integration.volumes.transfers import Frame, TransferHost
+from tests.support import depth
 
 PHOTO_BYTES = 100_000
 PHOTOS = 12
 SPARE_BYTES = 500_000
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_LAYER_SEEDS", "2")))
+SEEDS = depth.seeds(2)
 FILL = f"""
 mkdir -p a z; for n in $(seq {PHOTOS}); do head -c {PHOTO_BYTES} /dev/urandom >a/$n; done
 ln a/1 z/same; ln -s a/2 link; chown -R 70:71 a; chmod 2750 a

@@ -16,9 +16,9 @@ from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.restoring import comparison
 from steersman_storage.backup.salvaging import survivors
 from steersman_storage.backup.salvaging.survivors import Gap
+from tests.support import depth
 
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_SALVAGE_SEEDS", "6")))
+SEEDS = depth.seeds(6)
 CASES = 150
 FOREIGN_TAR = (["tar", "-c", "."], ["tar", "-c", "--format=posix", "--numeric-owner", "."])
 

@@ -3,7 +3,7 @@
 The cases are not part of this repository. Clone github.com/google/cel-spec, github.com/kubernetes/apiserver and
 github.com/kubernetes/apiextensions-apiserver into one directory, the last two at the version that we serve. Then run:
 
-    STEERSMAN_CEL_CASES=DIRECTORY ./check cel
+    STEERSMAN_CEL_CASES=DIRECTORY ./check tests/integration/cel/test_published_cases.py
 
 Errors are compared by their presence, not by their wording.
 """

@@ -1,4 +1,4 @@
-"""Every way of reading an object gives the JSON that Kubernetes gives. `./check apiserver` checks every kind."""
+"""Every way of reading an object gives the JSON that Kubernetes gives. `tests/differential` checks every kind."""
 
 from __future__ import annotations
 

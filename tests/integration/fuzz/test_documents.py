@@ -1,19 +1,17 @@
 """Documents made from the served schemas, and mutations of good ones, through every write: refused or stored, never an accident.
 
 An accident is any exception but an ApiError below 500. What is stored must be its own fixed point: sent back as it was
-read, it changes nothing. STEERSMAN_FUZZ_EXAMPLES sets how many examples each property tries (the default takes
-seconds).
+read, it changes nothing. `--seed` and `--scale` select other examples, and more.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
-import os
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 
 from steersman.clock import ManualClock, SeededEntropy
@@ -26,16 +24,15 @@ from steersman_control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from steersman_control.registry import REGISTRY, Resource
 from steersman_control.registry.schemas import Schema
 from steersman_control.store.local import LocalStore
+from tests.support import depth
 from tests.support.patience import PATIENCE_S
 
-EXAMPLES = int(os.environ.get("STEERSMAN_FUZZ_EXAMPLES", "40"))
 DEPTH = 7  # of what is made from schemas: down to a container's ports
 ADMIN = Caller("admin", frozenset((MASTERS, AUTHENTICATED)))
 
 bounded = settings(
-    max_examples=EXAMPLES,
+    max_examples=depth.scaled(40),
     deadline=None,
-    derandomize="STEERSMAN_FUZZ_EXAMPLES" not in os.environ,  # the same in every check; longer runs explore
     database=None,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.filter_too_much],
 )
@@ -336,6 +333,7 @@ def run(scenario: Any) -> None:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["STRICT", "WARN", "IGNORE"])
+@seed(depth.seed())
 @bounded
 @given(data=st.data())
 def test_documents_from_the_schemas_are_stored_or_refused(mode: str, data: Any) -> None:
@@ -349,6 +347,7 @@ def test_documents_from_the_schemas_are_stored_or_refused(mode: str, data: Any) 
     run(scenario)
 
 
+@seed(depth.seed())
 @bounded
 @given(data=st.data(), good=st.sampled_from(GOOD), patch_type=st.sampled_from(["JSON", "MERGE", "STRATEGIC", "APPLY"]))
 def test_patches_change_or_are_refused(data: Any, good: Any, patch_type: str) -> None:
@@ -378,6 +377,7 @@ def test_patches_change_or_are_refused(data: Any, good: Any, patch_type: str) ->
     run(scenario)
 
 
+@seed(depth.seed())
 @bounded
 @given(data=st.data(), good=st.sampled_from(GOOD), subresource=st.sampled_from(["", "", "status", "scale", "finalize"]))
 def test_mutations_of_good_documents_update_or_are_refused(data: Any, good: Any, subresource: str) -> None:
@@ -407,6 +407,7 @@ def damaged(draw: Any) -> bytes:
     return bytes(data)
 
 
+@seed(depth.seed())
 @bounded
 @given(
     body=damaged() | st.binary(max_size=60) | st.text(max_size=60).map(str.encode),

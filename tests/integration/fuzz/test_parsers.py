@@ -1,32 +1,31 @@
 """Any input to one of our parsers gets an answer or a clean refusal, within a budget of steps.
 
-Steps are function calls, so the budget is the same on any machine. The inputs are seeded;
-STEERSMAN_FUZZ_EXAMPLES makes them random and sets their number.
+Steps are function calls, so the budget is the same on any machine. `--seed` and `--scale` select other inputs,
+and more.
 """
 
 from __future__ import annotations
 
-import os
 import zlib
 from collections.abc import Callable
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 
 from steersman_control.api.rest.streams.spdy import header_block
 from steersman_control.api.rest.streams.spdy_dictionary import DICTIONARY
 from tests.integration.fuzz import parsers
+from tests.support import depth
 from tests.support.steps import at_most_calls
 
 CALLS = 1_000_000  # for any input
 CALLS_A_CHARACTER = 200
 
-seeded = settings(
-    max_examples=int(os.environ.get("STEERSMAN_FUZZ_EXAMPLES", "50")),
+bounded = settings(
+    max_examples=depth.scaled(50),
     deadline=None,
-    derandomize="STEERSMAN_FUZZ_EXAMPLES" not in os.environ,
     database=None,
     suppress_health_check=list(HealthCheck),
 )
@@ -46,14 +45,16 @@ def texts(name: str) -> st.SearchStrategy[str]:
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("name", sorted(parsers.OF_TEXT.keys() - {"annotations"}))
-@seeded
+@seed(depth.seed())
+@bounded
 @given(data=st.data())
 def test_text(name: str, data: st.DataObject) -> None:
     within_budget(parsers.OF_TEXT[name], data.draw(texts(name)))
 
 
 @pytest.mark.release
-@seeded
+@seed(depth.seed())
+@bounded
 @given(
     start=st.sampled_from(["[[1]]", "[1.0]", "['ab']", "[self]", "lists.range(50)", "[{'a': 'b'}]"]),
     growth=st.sampled_from(["[a,a]", "dyn([a,a])", "a+a", "{'x':a,'y':a}", "[a,a].flatten()", "optional.of([a,a])"]),
@@ -79,7 +80,8 @@ def test_cel_values_that_double(start: str, growth: str, rounds: int, use: str) 
     within_budget(parsers.evaluate_cel, f"{start}{f'.map(a,{growth})' * rounds}.map(x,{use})")
 
 
-@seeded
+@seed(depth.seed())
+@bounded
 @given(st.lists(st.tuples(st.integers(0, len(parsers.ANNOTATIONS) - 1), texts("annotations")), max_size=6))
 def test_annotations(values: list[tuple[int, str]]) -> None:
     lines = (chr(len(parsers.ANNOTATIONS) + index) + value for index, value in values)
@@ -93,7 +95,8 @@ MESSAGES = st.recursive(
 )
 
 
-@seeded
+@seed(depth.seed())
+@bounded
 @given(MESSAGES, st.sampled_from([1, 1, 100]))
 def test_protobuf(message: bytes, times: int) -> None:
     within_budget(parsers.read_protobuf, message * times)
@@ -113,7 +116,8 @@ STREAM_OPENINGS = HEADER_BLOCKS.map(lambda block: _control_frame(1, 0, b"\0\0\0\
 FRAMES = st.builds(_control_frame, st.integers(0, 10), st.integers(0, 3), st.binary(max_size=24))
 
 
-@seeded
+@seed(depth.seed())
+@bounded
 @given(st.lists(STREAM_OPENINGS | FRAMES | st.binary(max_size=12), max_size=6))
 def test_spdy(frames: list[bytes]) -> None:
     within_budget(parsers.receive_spdy, b"".join(frames))

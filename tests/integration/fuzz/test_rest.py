@@ -1,21 +1,22 @@
 """Every route of the served OpenAPI with bad bodies, queries, selectors, patches and headers: no 5xx, no traceback, no hang.
 
 What is asked comes from the OpenAPI that the member serves, so a new kind or route is tried without anybody adding it here.
-STEERSMAN_FUZZ_REQUESTS sets how many requests are sent (the default takes seconds).
+`--seed` and `--scale` select other requests, and more.
 """
 
 from __future__ import annotations
 
 import json
-import os
 from typing import Any
 from urllib.parse import quote, urlencode
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 
-REQUESTS = int(os.environ.get("STEERSMAN_FUZZ_REQUESTS", "150"))
+from tests.support import depth
+
+REQUESTS = depth.scaled(150)
 GROUP = 5  # requests of one example
 
 TEXTS = st.one_of(
@@ -241,10 +242,10 @@ def check_request(member: Any, method: str, path: str, body: bytes | None, heade
 
 
 @pytest.mark.release
+@seed(depth.seed())
 @settings(
     max_examples=max(REQUESTS // GROUP, 1),
     deadline=None,
-    derandomize="STEERSMAN_FUZZ_REQUESTS" not in os.environ,
     database=None,
     suppress_health_check=list(HealthCheck),
 )

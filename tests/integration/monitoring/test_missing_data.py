@@ -1,12 +1,11 @@
 """A silence of any length neither ends an alert nor starts one.
 
 Each alert's case is played with a generated gap: in all jobs, as when the only member is away, and in each job that the
-case reads. The groups of rules run in a generated order. `STEERSMAN_FIRST_SEED` selects other gaps and orders.
+case reads. The groups of rules run in a generated order. `--seed` selects other gaps and orders.
 """
 
 from __future__ import annotations
 
-import os
 import random
 import re
 from collections.abc import Collection
@@ -28,8 +27,9 @@ from tests.integration.monitoring.promtool import (
     scenario,
     with_job,
 )
+from tests.support import depth
 
-SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
+SEED = depth.seed()
 SCRAPES = 160
 PER_MINUTE = 4
 TARGETS = {"apiserver": 'instance="a"', "kube-state-metrics": "", "kubelet": 'node="n"', "envoy": 'node="n"'}

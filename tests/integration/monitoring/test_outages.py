@@ -2,10 +2,9 @@
 
 In each round, monitoring is stopped, loses power, or Prometheus alone crashes. Sites recover and fail meanwhile, and again
 once it runs. An outage that lasts while monitoring runs must get a message that was sent after it began. One that also
-ends while monitoring runs must get a closing message. `STEERSMAN_OUTAGE_SEEDS=1,2,3` selects the sequences.
+ends while monitoring runs must get a closing message.
 """
 
-import os
 import random
 
 import pytest
@@ -14,11 +13,12 @@ from aiohttp import ClientSession
 from steersman_monitoring.alertmanager.configuration import Notifications
 from tests.integration.monitoring.notified import CURRENT, INSTALLED, inbox
 from tests.integration.monitoring.pod import SITES, running
+from tests.support import depth
 from tests.support.patience import until
 
 pytestmark = [pytest.mark.release, pytest.mark.needs("chat")]
 
-SEEDS = [int(seed) for seed in os.environ.get("STEERSMAN_OUTAGE_SEEDS", "1,2").split(",")]
+SEEDS = [1 + seed for seed in depth.seeds(2)]
 FAULTS = ("stop", "power cut", "crash")
 
 

@@ -33,8 +33,8 @@ from steersman_control.store.interface import (
 )
 from steersman_control.store.local import LocalStore
 from tests.integration.store.conftest import EtcdServers, opened
+from tests.support import depth
 from tests.support.patience import PATIENCE_S, until
-from tests.support.seeds import seeds
 
 KEYS = [f"/core/pods/{namespace}/{name}" for namespace in ("a", "b") for name in ("x", "xy", "y")] + [
     "/core/nodes/n",
@@ -42,7 +42,7 @@ KEYS = [f"/core/pods/{namespace}/{name}" for namespace in ("a", "b") for name in
 ]
 PREFIXES = ["", "/", "/core/", "/core/pods/", "/core/pods/a/", "/core/pods/a/x", "/core/nodes/n", "/none/"]
 STEPS = 200
-SEEDS = seeds("STEERSMAN_ETCD_SEEDS", 1)  # more for whoever changes a backend
+SEEDS = depth.seeds(1)  # after a change to a backend, run with --scale 10
 BEYOND = 1 << 40
 EMBEDDED_REVISION = re.compile(rb'"rv":"(\d+)"')
 

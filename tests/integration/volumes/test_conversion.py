@@ -1,7 +1,7 @@
 """The agent's side of a move within a node, which turns an ext4 image into a directory.
 
 The interruptions kill the agent at each file operation and subprocess. The volume's disk then stays as it is, or loses
-all that was not synced, as in a power cut. With STEERSMAN_RELEASED=1, the next agent is also that of 0.9.0.
+all that was not synced, as in a power cut. The next agent is this version's, or that of 0.9.0.
 """
 
 from __future__ import annotations
@@ -44,8 +44,8 @@ START = Frame(volume_end={})
 RELEASED_AGENT = """
 import json, sys
 from pathlib import Path
-from steersman_node.state.persistentvolumes import PersistentVolume
-from steersman_node.volumes import provisioned, staging
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import provisioned, staging
 
 staging.sweep(Path(sys.argv[2]))
 provisioned.prepare(PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2]))
@@ -297,7 +297,7 @@ def converting(
         disk_file.unlink()
 
 
-needs_release = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
+needs_release = pytest.mark.needs("history")
 
 
 @pytest.mark.release

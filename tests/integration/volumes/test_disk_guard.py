@@ -141,13 +141,14 @@ async def test_a_hold_outlasts_the_agent(host: GuardedNode) -> None:
     await host.writes_on("app")
 
 
-@pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
+@pytest.mark.release
+@pytest.mark.needs("history")
 async def test_an_agent_without_holds_resumes_a_held_container(host: GuardedNode) -> None:
     python = released_steer(RELEASES["0.9.0"]).with_name("python")
     await hold_runaway(host)
     await until(lambda: b"pod" in (host.notes / freezing.HELD_NOTE).read_bytes(), "the hold is noted")
     await host.node.kill()
-    start = "import pathlib, sys; from steersman_node.volumes import freezing; freezing.thaw(pathlib.Path(sys.argv[1]))"
+    start = "import pathlib, sys; from node.volumes import freezing; freezing.thaw(pathlib.Path(sys.argv[1]))"
     run(str(python), "-I", "-c", start, str(host.notes))
     await host.writes_on("app")
 

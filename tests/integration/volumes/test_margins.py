@@ -412,8 +412,8 @@ def test_a_fast_writer_gets_no_room_at_the_cost_of_the_trash(disk: Disk) -> None
 IN_0_9_0 = """
 import json, sys
 from pathlib import Path
-from steersman_node.state.persistentvolumes import PersistentVolume
-from steersman_node.volumes import health, provisioned
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import health, provisioned
 volume, notes = PersistentVolume.from_dict(json.loads(sys.argv[1])), Path(sys.argv[2])
 provisioned.prepare(volume, notes, lambda _: 0)
 state = health.observe(volume, notes, lambda _: 0)
@@ -421,7 +421,8 @@ print(state.capacity, state.problem, state.message)
 """
 
 
-@pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
+@pytest.mark.release
+@pytest.mark.needs("history")
 @pytest.mark.parametrize("is_mounted", [True, False])
 def test_an_agent_of_0_9_0_resizes_a_shrunk_volume_up(disk: Disk, is_mounted: bool) -> None:
     python = released_steer(RELEASES["0.9.0"]).with_name("python")

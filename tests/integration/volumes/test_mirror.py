@@ -35,10 +35,10 @@ from tests.integration.backup.layered import RECENT_S, describe
 from tests.integration.volumes import writer
 from tests.integration.volumes.conftest import detach_images
 from tests.integration.volumes.transfers import TransferHost, pod
+from tests.support import depth
 from tests.support.patience import wait_until
 
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("STEERSMAN_LAYER_SEEDS", "3")))
+SEEDS = depth.seeds(3)
 LISTING = r"find . -printf '%p %y %m %U %n %T@ %l\n' -type f -execdir cksum {} \; | sort"
 
 

@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# Uses what Debian 12's buildah lacks, and checks the results. Docker builds it too: STEERSMAN_BUILDER=docker.
+# Uses what Debian 12's buildah lacks, and checks the results. Docker builds it too.
 FROM busybox AS base-linux
 ENV GREETING="hello world"
 WORKDIR /srv
