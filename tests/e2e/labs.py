@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -14,12 +13,15 @@ import pytest
 from steersman_lab import cgroups, network
 from tests.e2e.raised import Lab, eventually, own_topology
 
-STORE = os.environ.get("STEERSMAN_E2E_STORE", "embedded")  # of labs that may have either
+# The parameters of the fixture `store`. The cases on etcd stay together, so that their shared labs are raised once.
+EMBEDDED = pytest.param("embedded", id=pytest.HIDDEN_PARAM)
+STORES = [EMBEDDED, pytest.param("etcd", marks=[pytest.mark.release, pytest.mark.xdist_group("etcd")])]
+embedded_only = pytest.mark.parametrize("store", [EMBEDDED], indirect=True)
 
 
 @contextmanager
 def raised(
-    kind: str, control: int, nodes: int, folder: Path, *flags: str, store: str = STORE, monitored: bool = False
+    kind: str, control: int, nodes: int, folder: Path, *flags: str, store: str = "embedded", monitored: bool = False
 ) -> Iterator[Lab]:
     """A lab of this run's own (`own_topology`). Taking it down must leave nothing, whatever the tests did to it."""
     topology = own_topology(kind, control, nodes, store, monitored=monitored)

@@ -48,7 +48,7 @@ def assert_heals(process: subprocess.Popen[str], events: Events, number: int) ->
 def test_a_cluster_heals_after_every_event(members: int, kinds: Sequence[str], tmp_path: Path) -> None:
     draw = random.Random(SEED)
     pool = f"--control-flag=--load-balancer-addresses={probe.BALANCER}-{probe.BALANCER}"
-    with raised("a", members, 2, tmp_path, "--offline", pool, store="embedded") as lab:
+    with raised("a", members, 2, tmp_path, "--offline", pool) as lab:
         lab.apply(*probe.applications(lab.topology))
         events = Events(lab, draw)
         events.fake_clocks()

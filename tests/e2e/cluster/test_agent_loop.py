@@ -89,10 +89,10 @@ OTHER_OBJECTS = (
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+def lab(store: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PYTHONPATH", str(Path(__file__).with_name("loopaudit")), prepend=os.pathsep)
-        with raised("l", 1, 1, tmp_path_factory.mktemp("loop"), "--offline") as lab:
+        with raised("l", 1, 1, tmp_path_factory.mktemp("loop"), "--offline", store=store) as lab:
             lab.apply(*OTHER_OBJECTS, *(document for document, _ in PODS))
             eventually(lambda: "'ready': True" in str(statuses(lab)["gated"]), "the gated pod runs")
             gate = f'{{"status": {{"conditions": [{{"type": "{GATE}", "status": "True"}}]}}}}'

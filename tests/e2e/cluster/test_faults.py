@@ -21,7 +21,7 @@ from steersman_common.volumes.trash import TRASHED, TrashedVolume
 from steersman_control.controllers.nodes.nodelifecycle import LEASE_S
 from steersman_lab import faults, hosts
 from tests.e2e.cluster.outages import Outages
-from tests.e2e.labs import assert_nothing_left, raised
+from tests.e2e.labs import assert_nothing_left, embedded_only, raised
 from tests.e2e.raised import STEER, Lab, deployment, eventually, pod, service, uptime, visitor
 from tests.support.patience import PATIENCE_S
 
@@ -35,9 +35,9 @@ with Client.connect(sys.argv[1]) as client:
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+def lab(store: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """A lab of its own: nobody else is to find a cluster that was not mended."""
-    with raised("f", 3, 3, tmp_path_factory.mktemp("faults")) as lab:
+    with raised("f", 3, 3, tmp_path_factory.mktemp("faults"), store=store) as lab:
         yield lab
         assert_nothing_left(lab)
 
@@ -201,6 +201,7 @@ def test_a_leader_cut_off_gives_way_and_comes_back_without_loss(lab: Lab, namesp
 
 
 @pytest.mark.release
+@embedded_only
 def test_a_member_without_disk_space_steps_down_says_so_and_comes_back(
     lab: Lab, namespace: str, tmp_path: Path
 ) -> None:

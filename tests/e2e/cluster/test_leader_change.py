@@ -23,8 +23,8 @@ FLAGS = {"default": (), "followers": ("--control-flag=--follower-sessions-from=0
 
 
 @pytest.fixture(scope="module", params=FLAGS)
-def lab(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with raised("l", 3, 1, tmp_path_factory.mktemp("leaders"), *FLAGS[request.param]) as lab:
+def lab(request: pytest.FixtureRequest, store: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    with raised("l", 3, 1, tmp_path_factory.mktemp("leaders"), *FLAGS[request.param], store=store) as lab:
         box = pod("box", f"nc -ll -p 7000 -e sh -c '{TICKING}' & {TICKING}")
         box["spec"]["tolerations"] = [{"operator": "Exists"}]
         lab.apply(box)

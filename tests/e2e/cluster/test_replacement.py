@@ -109,7 +109,7 @@ class Load:
 @pytest.fixture
 def replaced(tmp_path: Path) -> Iterator[Lab]:
     """One member: `tests/integration/cluster` replaces three."""
-    with raised("r", 1, 1, tmp_path, "--no-images", store="embedded") as found:
+    with raised("r", 1, 1, tmp_path, "--no-images") as found:
         yield found
 
 

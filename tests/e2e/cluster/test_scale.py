@@ -15,8 +15,8 @@ NODES, PODS = 30, 300
 
 
 @pytest.mark.release
-async def test_many_pods_and_a_restart_of_the_member_disturb_nobody(tmp_path: Path) -> None:
-    with raised("h", 1, 1, tmp_path, "--control-flag=--node-lease=60s") as lab:
+async def test_many_pods_and_a_restart_of_the_member_disturb_nobody(store: str, tmp_path: Path) -> None:
+    with raised("h", 1, 1, tmp_path, "--control-flag=--node-lease=60s", store=store) as lab:
         topology = lab.topology
         async with (
             AsyncClient.connect(topology.name, path=tmp_path / "config.yaml") as client,

@@ -22,8 +22,8 @@ pytestmark = pytest.mark.release
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with raised("z", 1, 1, tmp_path_factory.mktemp("stalled"), "--offline") as lab:
+def lab(store: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    with raised("z", 1, 1, tmp_path_factory.mktemp("stalled"), "--offline", store=store) as lab:
         injection.give_hosts_own_disks(lab.topology)
         web = pod("web", container(readinessProbe=PASSES), tolerations=[{"operator": "Exists"}])
         eventually(lambda: lab.apply(web) or is_ready(lab, "web"), "the hosts have rebooted")

@@ -31,7 +31,7 @@ def new_history(
     eviction = installed_thresholds(has_images=draw.random() < 0.6)
     print(f"=== seed {seed}: {themes}, {eviction}", flush=True)
     flags = [*LAB_FLAGS, eviction.flag, *(["--shared-storage"] if themes.get(SHARED) else [])]
-    with raised("j", 1, 2, directory, *flags, store="embedded") as lab:
+    with raised("j", 1, 2, directory, *flags) as lab:
         lab.steer("image", "remove", *(f"registry.lab/guestbook/{image}" for image in SAMPLE_IMAGES))
         repository = BACKUP_DIRECTORY / lab.topology.name if themes.get("schedules") else directory / "repository"
         is_large = themes.get("failover") or themes.get(LARGE_DISKS)

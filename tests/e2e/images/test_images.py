@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e import dockerengine
+from tests.e2e.labs import embedded_only
 from tests.e2e.raised import Lab
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.release, embedded_only]
 
 BUILDERS = ["buildah", "docker", pytest.param("podman", marks=pytest.mark.needs("podman"))]
 DOCKERFILE = """FROM busybox

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from steersman_control.ca import files
+from tests.e2e.labs import embedded_only
 from tests.e2e.raised import Lab, deployment, eventually
 
 pytestmark = pytest.mark.three_members
@@ -122,6 +123,7 @@ def content(path: Path) -> bytes:
         return b""
 
 
+@embedded_only
 def test_secrets_are_on_no_disk_and_their_key_can_be_changed(lab: Lab, namespace: str, key_files: list[Path]) -> None:
     (old,) = files.change_keys(key_files[0], [])[:1]
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "data": {"password": SECRET}}

@@ -134,7 +134,7 @@ class LabCluster(Cluster):
     @contextmanager
     def hosts(directory: Path, *, is_small: bool) -> Iterator[Topology]:
         members, nodes = (1, 2) if is_small else (3, 3)
-        with raised("o", members, nodes, directory, "--offline", *FLAGS, store="embedded") as lab:
+        with raised("o", members, nodes, directory, "--offline", *FLAGS) as lab:
             try:
                 yield lab.topology
             finally:

@@ -69,7 +69,7 @@ class Monitored:
 @contextmanager
 def monitored(directory: Path, members: int = 3) -> Iterator[Monitored]:
     with ExitStack() as stack:
-        lab = stack.enter_context(raised("m", members, 2, directory, "--offline", store="embedded"))
+        lab = stack.enter_context(raised("m", members, 2, directory, "--offline"))
         repository = BACKUP_DIRECTORY / lab.topology.name
         stack.callback(shutil.rmtree, repository, ignore_errors=True)
         _schedule_backups(lab, repository)

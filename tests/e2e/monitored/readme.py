@@ -39,7 +39,7 @@ def commands() -> list[list[str]]:
 @contextmanager
 def followed(directory: Path) -> Iterator[Followed]:
     """Only the receivers' URLs differ from the README's text."""
-    with raised("j", 3, 2, directory, "--offline", store="embedded") as lab, receiving(lab.topology) as receiver:
+    with raised("j", 3, 2, directory, "--offline") as lab, receiving(lab.topology) as receiver:
         registry_images.push_missing(cluster.access(lab.topology), default_images())
         urls = {"--notify": receiver.url, "--heartbeat-url": receiver.heartbeat_url}
         for command in commands():

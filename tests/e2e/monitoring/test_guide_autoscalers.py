@@ -74,7 +74,7 @@ def autoscalers_of_the_guide() -> list[Document]:
 
 @pytest.fixture(scope="module")
 def monitored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with raised("z", 1, 1, tmp_path_factory.mktemp("guide"), "--offline", store="embedded") as lab:
+    with raised("z", 1, 1, tmp_path_factory.mktemp("guide"), "--offline") as lab:
         registry_images.push_missing(cluster.access(lab.topology), default_images())
         lab.steer("monitoring", "install")
         lab.apply(*application("api", 3, is_scraped=True), ingress("api"), *application("site", 1), ingress("site"))

@@ -24,7 +24,7 @@ ADOPT = "volumes.copies: steer volume adopt {} --node={} --claim {}"
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with raised("cc", 1, 2, tmp_path_factory.mktemp("lab"), *LAB_FLAGS, store="embedded") as started:
+    with raised("cc", 1, 2, tmp_path_factory.mktemp("lab"), *LAB_FLAGS) as started:
         yield started
 
 

@@ -35,7 +35,7 @@ def rehearse(user: History, backup: str, key: str) -> None:
     if user.steer(f"backup restore {backup} --control-plane {directory}/restored").status:
         return
     model.begin(f"a rehearsal is started from {backup}")
-    with raised("h", 1, 1, directory, "--offline", "--restore", f"{directory}/restored", store="embedded") as lab:
+    with raised("h", 1, 1, directory, "--offline", "--restore", f"{directory}/restored") as lab:
         rehearsal = SmallDiskLab(lab)
         environment = _same_name(user, lab) if user.chance(0.7) else {"STEERSMAN_CONFIG": str(lab.config)}
 
