@@ -246,7 +246,7 @@ def another_release(target: Path, name: str = "next-release", *, broken: bool = 
             if entry.name == "./VERSION" and data is not None:
                 text = "\n".join([*data.read().decode().splitlines()[:2], name, ""]).encode()
                 entry.size, data = len(text), io.BytesIO(text)
-            if broken and entry.name.endswith("/control/member/member.py"):
+            if broken and entry.name.endswith("/steersman_control/member/member.py"):
                 text = b"raise SystemExit('this release is broken')\n"
                 entry.size, data = len(text), io.BytesIO(text)
             out.addfile(entry, data)

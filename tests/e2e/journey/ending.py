@@ -68,7 +68,7 @@ def _disks_are_clean(owner: Owner) -> bool:
         for volume in listed:
             if node in (volume["node"], volume.get("failoverCopy", {}).get("node")):
                 names.append(volume["path"].rpartition("/")[2])
-        for pattern in ("volumes/*", "pods/*", "node/steersman_node/pods/*"):
+        for pattern in ("volumes/*", "pods/*", "node/pods/*"):
             paths = [path for path in disk.directory.glob(pattern) if not any(name in path.name for name in names)]
             leftovers += [f"{node}: {path.relative_to(disk.directory)}" for path in paths if not _is_empty(path)]
     assert not leftovers, leftovers

@@ -31,10 +31,14 @@ from tests.support.ports import free_ports
 CLOCK = SystemClock()
 CLIENT_ONLY = f"""
 import sys
-sys.modules.update(dict.fromkeys(["cryptography", "aiohttp", "steersman_lab", "steersman_node", "steersman_net",
-"steersman_control"])) from steersman_cli.doctor import cluster, endpoints from steersman_cli import main from
-steersman_cli.commands.admin import doctor doctor.entry_points = lambda **_: () cluster.STATUS_TIMEOUT_S =
-endpoints.TIMEOUT_S = {PATIENCE_S} main.main()
+sys.modules.update(dict.fromkeys(["cryptography", "aiohttp"]))
+sys.modules.update(dict.fromkeys(["steersman_control", "steersman_lab", "steersman_net", "steersman_node"]))
+from steersman_cli.doctor import cluster, endpoints
+from steersman_cli import main
+from steersman_cli.commands.admin import doctor
+doctor.entry_points = lambda **_: ()
+cluster.STATUS_TIMEOUT_S = endpoints.TIMEOUT_S = {PATIENCE_S}
+main.main()
 """
 
 
