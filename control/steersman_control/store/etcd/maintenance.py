@@ -1,6 +1,6 @@
 """Maintenance of etcd: re-encryption with a new key, compaction, defragmentation and member status.
 
-During a key rotation (`control/api/cluster/encryption`), the leader rewrites every value that was encrypted with
+During a key rotation (`api/cluster/encryption`), the leader rewrites every value that was encrypted with
 another key, which gives those objects new revisions. Each rewrite is a compare-and-put through the store's `commit`, so
 no concurrent write is lost and a deposed leader changes nothing. Then etcd is compacted and its members are
 defragmented one at a time, which removes the old ciphertext from its database files.
