@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from itertools import product
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -11,7 +10,7 @@ from typing import Any
 
 from steersman_common.network.ipfamilies import IPV6_SERVICE_RANGE, family_of
 from steersman_control.ranges.dualstack import Ipv6Ranges
-from tests.differential.servers import SERVICE_CIDR, apiserver_beside, enter_closed_network
+from tests.differential.servers import SERVICE_CIDR, apiserver_beside
 from tests.integration.conformance.conftest import MERGE
 from tests.integration.served import Answer, InProcessCluster, Rest
 
@@ -52,20 +51,17 @@ async def outcomes(rest: Rest) -> dict[str, tuple[object, str]]:
     return {request: (summary(answer), answer.json.get("message", "")) for request, answer in answers.items()}
 
 
-async def compare(directory: Path) -> bool:
+async def compare(directory: Path) -> list[str]:
     async with (
         InProcessCluster(directory, 1, dual_stack=Ipv6Ranges()) as cluster,
         apiserver_beside(cluster, f"{SERVICE_CIDR},{IPV6_SERVICE_RANGE}") as real,
     ):
         ours, theirs = await outcomes(cluster.rest()), await outcomes(real)
     differing = [request for request in ours if ours[request][0] != theirs[request][0]]
-    for request in differing:
-        print(f"{request}: Steersman {ours[request]}, Kubernetes {theirs[request]}")
-    print(f"{len(differing)} of {len(ours)} requests differ")
-    return bool(differing)
+    return [f"{request}: Steersman {ours[request]}, Kubernetes {theirs[request]}" for request in differing]
 
 
-if __name__ == "__main__":
-    enter_closed_network()
-    with TemporaryDirectory() as temporary:
-        sys.exit(asyncio.run(compare(Path(temporary))))
+def run() -> list[str]:
+    """Return the requests with different outcomes. Call this in a closed network."""
+    with TemporaryDirectory() as directory:
+        return asyncio.run(compare(Path(directory)))

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-import socket
 import subprocess
-import sys
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
@@ -17,10 +15,10 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from steersman.clock import SystemClock
 from steersman_control.ca import files
-from tests.check.machine import ENDS_WITH_PARENT
 from tests.differential.engine.client import Cluster
 from tests.integration.processes import MemberProcess
 from tests.integration.served import InProcessCluster, Rest
+from tests.support.closednetwork import enter_closed_network  # noqa: F401 (for scripts that start these servers)
 from tests.support.kubeconfig import write_kubeconfig
 
 ETCD = "http://127.0.0.1:2379"
@@ -49,16 +47,6 @@ FEATURE_GATES = (
 )
 # Only their fields are needed, and not their controllers.
 API_FEATURE_GATES = ("ClusterTrustBundleProjection=true", "CrossNamespaceVolumeDataSource=true", "SELinuxMount=true")
-
-
-def enter_closed_network() -> None:
-    """Run this program again in new network and PID namespaces. The kernel then kills its servers when it ends."""
-    if [name for _, name in socket.if_nameindex()] == ["lo"] and os.getppid() == 1:
-        return
-    unshare = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
-    init = ("bash", "-c", 'ip link set lo up && "$@"; exit $?', "bash")
-    command = (*ENDS_WITH_PARENT, *unshare, *init, sys.executable, *sys.orig_argv[1:])
-    sys.exit(subprocess.call(command))  # not exec: unshare ignores SIGTERM
 
 
 def create_certificates(directory: Path) -> None:

@@ -1,24 +1,20 @@
-"""Keeps the recordings of one system in a directory, so that later runs need not start Kubernetes."""
+"""Keeps the recordings of one system in a directory, where they can be read after a failure."""
 
 from __future__ import annotations
 
-import hashlib
 import json
 from pathlib import Path
 
 from tests.differential.engine.documents import Json
-from tests.differential.nodes import cases, images
 from tests.differential.nodes.cases import Case
 
 
 class Answers:
-    """A case has a file with a line for each run. Its name changes with the case, the fixtures and the images."""
+    """A case has a file with a line for each run."""
 
     def __init__(self, directory: Path) -> None:
-        directory.mkdir(parents=True, exist_ok=True)
+        directory.mkdir()
         self._directory = directory
-        programs = [program.read_text() for program in images.PROGRAMS]
-        self._shared_inputs = json.dumps([cases.fixtures(), images.CONFIGS, programs])
 
     def of(self, case: Case) -> list[Json]:
         file = self._file(case)
@@ -29,5 +25,4 @@ class Answers:
             file.write(json.dumps(recording) + "\n")
 
     def _file(self, case: Case) -> Path:
-        digest = hashlib.sha256((self._shared_inputs + case.text).encode()).hexdigest()
-        return self._directory / f"{case.seed}-{digest[:12]}.jsonl"
+        return self._directory / f"{case.seed}.jsonl"

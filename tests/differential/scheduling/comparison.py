@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
-from concurrent.futures import Executor
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Executor, ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from tests.differential.scheduling import accepted
 from tests.differential.scheduling.differences import Difference, find_difference
 from tests.differential.scheduling.game import Game, PlayError, State
-from tests.differential.scheduling.planes import BACKOFF_S, Planes
+from tests.differential.scheduling.planes import BACKOFF_S, Planes, running
 from tests.differential.scheduling.situations import Situation, Step
 from tests.differential.scheduling.themes import generate
 
@@ -31,6 +31,17 @@ class Result:
     seed: int
     verdict: str
     detail: str = ""
+
+
+def compare_all(seeds: Iterable[int]) -> list[Result]:
+    """Start both control planes, and play a situation for each seed. Call this in a closed network."""
+    results = []
+    with running() as planes, ThreadPoolExecutor(1) as pool:
+        for seed in seeds:
+            result = compare(planes, pool, seed)
+            print(f"seed {seed}: {result.verdict} {result.detail}")
+            results.append(result)
+    return results
 
 
 def compare(planes: Planes, pool: Executor, seed: int) -> Result:

@@ -1,18 +1,17 @@
-"""Compares a member's JSON with a real kube-apiserver's. `--record` rewrites empty-fields.json.
+"""Compares a member's JSON with a real kube-apiserver's.
 
 First, the extensions in their OpenAPI documents are compared.
 Next, both servers get the same requests for an example of every kind. Then skeletons are written directly into
 Kubernetes' etcd, which needs no valid objects and therefore reaches every struct.
+`python -m tests.differential record-empty-fields` rewrites empty-fields.json.
 """
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import base64
 import json
 import re
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -31,7 +30,7 @@ from tests.differential.serialization.skeletons import (
     differing_fields,
     skeletons,
 )
-from tests.differential.servers import ETCD, apiserver_beside, enter_closed_network
+from tests.differential.servers import ETCD, apiserver_beside
 from tests.integration.conformance.conftest import MERGE, TABLE
 from tests.integration.served import InProcessCluster, Rest
 from tests.support.kinds import EXAMPLES, example_of, path_of
@@ -157,16 +156,7 @@ async def compare(directory: Path, *, record: bool) -> list[str]:
     return problems + differing_fields(ours, empty)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--record", action="store_true")
-    arguments = parser.parse_args()
-    enter_closed_network()
+def run(*, record: bool = False) -> list[str]:
+    """Return the differences. Call this in a closed network."""
     with TemporaryDirectory() as directory:
-        problems = asyncio.run(compare(Path(directory), record=arguments.record))
-    print(*problems, f"{len(problems)} differences", sep="\n")
-    sys.exit(bool(problems))
-
-
-if __name__ == "__main__":
-    main()
+        return asyncio.run(compare(Path(directory), record=record))

@@ -1,4 +1,4 @@
-"""Sends the same requests to Debian's nginx and to Envoy, for the same Ingresses, and compares. See `./check nginx`.
+"""Sends the same requests to Debian's nginx and to Envoy, for the same Ingresses, and compares.
 
 cases      Ingresses, requests, and the differences that the reference lists
 template   an nginx.conf with the directives that ingress-nginx 1.15 generates for those Ingresses

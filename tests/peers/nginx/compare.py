@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import datetime as dt
 import os
-import sys
 import tempfile
 from base64 import b64encode
 from contextlib import suppress
@@ -20,7 +18,6 @@ from tests.integration.envoy.conftest import Node
 from tests.peers.nginx import template
 from tests.peers.nginx.cases import SCENARIOS, Request, Scenario, Site
 from tests.peers.nginx.wire import SERVICES, Backends, Observation, exchange
-from tests.support.closednetwork import enter_closed_network
 from tests.support.patience import PATIENCE_S
 
 TOOLS = Path(__file__).parents[3] / ".tools"
@@ -83,36 +80,29 @@ async def through_envoy(scenario: Scenario, backends: Backends, pair: Pair, fold
         await node.close()
 
 
-def report(request: Request, nginx: Observation, envoy: Observation, *, verbose: bool) -> bool:
-    """Print a difference, and return whether the result is the expected one."""
+def surprise(request: Request, nginx: Observation, envoy: Observation) -> str | None:
+    """Describe an unlisted difference, or a listed one that has gone."""
     keys = [key for key in nginx | envoy if nginx.get(key) != envoy.get(key)]
-    expected = bool(keys) == bool(request.differs)
-    if not expected or (verbose and keys):
-        print(f"{request}: {request.differs or 'UNEXPECTED'}" if keys else f"{request}: NO LONGER DIFFERS")
-        for key in keys[:1] if keys[:1] == ["status"] else keys:
-            print(f"    {key}: nginx {str(nginx.get(key))[:150]}, Envoy {str(envoy.get(key))[:150]}")
-    return expected
+    if bool(keys) == bool(request.differs):
+        return None
+    if not keys:
+        return f"{request}: no longer differs"
+    if keys[0] == "status":
+        keys = ["status"]
+    lines = [f"    {key}: nginx {str(nginx.get(key))[:150]}, Envoy {str(envoy.get(key))[:150]}" for key in keys]
+    return "\n".join([f"{request}: differs", *lines])
 
 
-async def compare(names: list[str], *, verbose: bool) -> bool:
+async def compare(scenario: Scenario) -> list[str]:
     backends, pair = Backends(), self_signed(dt.datetime.now(dt.UTC))
     await backends.start()
-    results, known = [], 0
-    for name in names:
-        scenario = SCENARIOS[name]
-        with tempfile.TemporaryDirectory() as folder:
-            nginx = await through_nginx(scenario, backends, pair, Path(folder))
-            envoy = await through_envoy(scenario, backends, pair, Path(folder))
-        results += [report(*answers, verbose=verbose) for answers in zip(scenario.requests, nginx, envoy, strict=True)]
-        known += sum(bool(request.differs) for request in scenario.requests)
-    print(f"{len(results)} requests, {known} known differences, {results.count(False)} unexpected results")
-    return all(results)
+    with tempfile.TemporaryDirectory() as folder:
+        nginx = await through_nginx(scenario, backends, pair, Path(folder))
+        envoy = await through_envoy(scenario, backends, pair, Path(folder))
+    surprises = [surprise(*answers) for answers in zip(scenario.requests, nginx, envoy, strict=True)]
+    return [text for text in surprises if text]
 
 
-if __name__ == "__main__":
-    parser = argparse.ArgumentParser(prog="python -m tests.peers.nginx.compare")
-    parser.add_argument("scenarios", nargs="*", help=f"default: {', '.join(SCENARIOS)}")
-    parser.add_argument("-v", "--verbose", action="store_true", help="also print the known differences")
-    options = parser.parse_args()
-    enter_closed_network("192.0.2.9/32")
-    sys.exit(not asyncio.run(compare(options.scenarios or list(SCENARIOS), verbose=options.verbose)))
+def run(name: str) -> list[str]:
+    """Return the surprises of a scenario. Call this in a closed network."""
+    return asyncio.run(compare(SCENARIOS[name]))
