@@ -101,7 +101,7 @@ def source_files() -> list[str]:
 
 
 def modules_with_tests() -> list[str]:
-    """Return the test modules of all areas that belong to no suite."""
+    """Return the test modules of all areas that have no further needs."""
     paths = [*(path for area in AREAS for path in area.unit_tests), *OTHER_TESTS]
     modules = _matching(tuple(path if path.endswith(".py") else f"{path}/**/test_*.py" for path in paths))
     return [module for module in modules if "pytest.mark.needs" not in (ROOT / module).read_text()]

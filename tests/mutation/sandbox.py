@@ -1,7 +1,7 @@
 """Runs a job in a forked process that can harm nothing, and ends it when it loops or hangs.
 
 A mutant of the code that erases volumes may erase anything. So the process sees all file systems read-only, except for
-its own empty /run. It has no network, and `fence` hides all other processes from it.
+its own empty /run. Its parent must run in a closed network, which also hides all other processes.
 
 No limit counts wall time, because a busy machine would then make a surviving mutant look caught. A loop is ended by
 its CPU time, and a hang by the time in which neither the process nor its children wanted to run.
@@ -31,17 +31,8 @@ POLL_S: Final = 0.25
 IDLE_LIMIT_S: Final = 20.0  # between two messages of a job
 MEMORY_BYTES: Final = 4 << 30
 DISK_BYTES: Final = 2 << 30
-FENCE: Final = ("unshare", "--pid", "--net", "--fork", "--kill-child", "--mount-proc")
 
 Send = Callable[[Any], None]
-
-
-def fence() -> None:
-    """Start this program again in namespaces with only its own processes, and only a loopback interface."""
-    if os.getppid() != 1 or not os.environ.get("STEERSMAN_TEST_FENCED"):
-        os.environ["STEERSMAN_TEST_FENCED"] = "1"
-        script = 'ip link set lo up && "$@"; exit $?'  # bash is PID 1, and reaps orphans
-        os.execvp(FENCE[0], [*FENCE, "bash", "-c", script, "bash", *sys.orig_argv])
 
 
 def limit_cpu(seconds: float) -> None:

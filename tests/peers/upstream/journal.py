@@ -16,7 +16,6 @@ class Record(msgspec.Struct, frozen=True):
     spec: str
     outcome: Outcome
     seconds: float
-    content: str  # a digest of the working tree and of the user's programs
 
 
 def append(file: Path, record: Record) -> None:
@@ -24,13 +23,12 @@ def append(file: Path, record: Record) -> None:
         journal.write(b"\n" + msgspec.json.encode(record))  # a killed run may have left half a line
 
 
-def reusable(file: Path, specs: Sequence[Spec], expected: Expected, content: str | None) -> dict[Spec, Record]:
-    """Return the specs whose last outcome was the expected one. With `content`, only outcomes on that content count."""
+def reusable(file: Path, specs: Sequence[Spec], expected: Expected) -> dict[Spec, Record]:
+    """Return the specs whose last outcome was the expected one."""
     last: dict[str, Record] = {}
     for line in file.read_bytes().splitlines() if file.exists() else ():
         with suppress(msgspec.DecodeError):
             record = msgspec.json.decode(line, type=Record)
-            if content in (None, record.content):
-                last[record.spec] = record
+            last[record.spec] = record
     recorded = {spec: last[spec.name] for spec in specs if spec.name in last}
     return {spec: record for spec, record in recorded.items() if not expected.surprise(spec, record.outcome)}

@@ -1,12 +1,9 @@
-"""Prints each spec's outcome when it ends and a table at the end, and tells `./check` about the progress."""
+"""Prints each spec's outcome when it ends and a table at the end."""
 
 from __future__ import annotations
 
-import json
-import os
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Final
 
 from tests.peers.upstream import ginkgo
@@ -14,7 +11,6 @@ from tests.peers.upstream.expected import Expected, Outcome
 from tests.peers.upstream.running import Ended
 from tests.peers.upstream.specs import Spec, set_of
 
-OUTCOMES: Final = "STEERSMAN_TEST_OUTCOMES"
 COLUMNS: Final = ("passed", "skipped", "listed", "unexpected", "not run")
 
 
@@ -25,14 +21,10 @@ class Report:
         self._specs = specs
         self._expected = expected
         self._outcomes: dict[Spec, Outcome] = {}
-        _tell_check(total=len(specs))
 
     def take_over(self, spec: Spec, outcome: Outcome) -> None:
         """Count an expected outcome of an earlier run."""
         self._outcomes[spec] = outcome
-        if outcome is Outcome.PASSED:
-            _tell_check(passed=spec.name)
-        _tell_check(ended=spec.name)
 
     def add(self, ended: Ended) -> None:
         spec, outcome = ended.spec, ended.outcome
@@ -44,10 +36,6 @@ class Report:
             if outcome in (Outcome.FAILED, Outcome.BROKEN):
                 details += "\n" + ginkgo.failure(ended.log.read_text(errors="replace"))
             print(details, flush=True)
-            _tell_check(failed=spec.name, when="call", log=details)
-        elif outcome is Outcome.PASSED:
-            _tell_check(passed=spec.name)
-        _tell_check(ended=spec.name)
 
     def _column(self, spec: Spec) -> str:
         if spec not in self._outcomes:
@@ -78,10 +66,3 @@ class Report:
         for name, count in counts.items():
             lines.append(f"{name:12}" + "".join(f"{count[column]:12}" for column in COLUMNS))
         return "\n".join(lines)
-
-
-def _tell_check(**fields: str | int) -> None:
-    """Write a line to the file that OUTCOMES names."""
-    if path := os.environ.get(OUTCOMES):
-        with Path(path).open("a") as file:
-            print(json.dumps(fields), file=file)

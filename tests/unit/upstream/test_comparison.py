@@ -7,7 +7,7 @@ import pytest
 from tests.peers.upstream import expected, journal
 from tests.peers.upstream.expected import Cause, Entry, Expected, Outcome
 from tests.peers.upstream.journal import Record
-from tests.peers.upstream.report import OUTCOMES, Report
+from tests.peers.upstream.report import Report
 from tests.peers.upstream.running import Ended
 from tests.peers.upstream.specs import Spec
 
@@ -24,12 +24,6 @@ def listed(tmp_path):
     for spec in (DIFFERENT, MACHINE):
         spec.log(tmp_path).write_text("the last words")
     return Expected(entries, tmp_path)
-
-
-@pytest.fixture(autouse=True)
-def outcomes_file(tmp_path, monkeypatch):
-    monkeypatch.setenv(OUTCOMES, str(tmp_path / "outcomes"))
-    return tmp_path / "outcomes"
 
 
 @pytest.fixture
@@ -105,29 +99,17 @@ def test_a_failure_is_printed_when_it_happens(report_of, capsys):
     assert "the last words" in capsys.readouterr().out
 
 
-def test_check_hears_only_of_unexpected_failures(report_of, outcomes_file):
-    report_of({PLAIN: FAILED, DIFFERENT: FAILED})
-    lines = map(json.loads, outcomes_file.read_text().splitlines())
-    assert [line["failed"] for line in lines if "failed" in line] == ["plain"]
-
-
 def test_the_summary_names_a_gap_of_the_machine_that_has_closed(report_of):
     assert "although it is listed: machine" in report_of({MACHINE: PASSED}).summary()
 
 
 def test_a_resumed_run_repeats_specs_whose_last_outcome_was_unexpected(tmp_path, listed):
     for spec, outcome in ((PLAIN, PASSED), (DIFFERENT, FAILED), (PLAIN, FAILED)):
-        journal.append(tmp_path / "journal", Record(spec.name, outcome, 1.0, "now"))
-    assert list(journal.reusable(tmp_path / "journal", [PLAIN, DIFFERENT, MACHINE], listed, "now")) == [DIFFERENT]
-
-
-@pytest.mark.parametrize(("content", "reused"), [("now", []), (None, [PLAIN])])
-def test_an_outcome_on_other_content_counts_only_on_request(tmp_path, listed, content, reused):
-    journal.append(tmp_path / "journal", Record(PLAIN.name, PASSED, 1.0, "before"))
-    assert list(journal.reusable(tmp_path / "journal", [PLAIN], listed, content)) == reused
+        journal.append(tmp_path / "journal", Record(spec.name, outcome, 1.0))
+    assert list(journal.reusable(tmp_path / "journal", [PLAIN, DIFFERENT, MACHINE], listed)) == [DIFFERENT]
 
 
 def test_half_a_record_does_not_damage_the_next(tmp_path, listed):
     (tmp_path / "journal").write_text('{"spec": "diff')
-    journal.append(tmp_path / "journal", Record(PLAIN.name, PASSED, 1.0, "now"))
-    assert list(journal.reusable(tmp_path / "journal", [PLAIN], listed, "now")) == [PLAIN]
+    journal.append(tmp_path / "journal", Record(PLAIN.name, PASSED, 1.0))
+    assert list(journal.reusable(tmp_path / "journal", [PLAIN], listed)) == [PLAIN]
