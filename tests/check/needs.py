@@ -40,7 +40,6 @@ GUEST_PACKAGES = (
     "qemu-utils",
 )
 ARM64_PACKAGES = ("buildah", "cpio", "debian-archive-keyring", "e2fsprogs", "kmod", "qemu-system-arm", "qemu-utils")
-NEW_PYTHON = '"${STEERSMAN_ANSIBLE_PYTHON:-$(command -v python3.14 python3.13 | head -n 1)}"'
 NEEDS = {
     "root": Need(
         '[ "$EUID" = 0 ] && . scripts/privileges.sh && root_is_privileged', "use sudo, and --privileged in a container"
@@ -50,6 +49,7 @@ NEEDS = {
     "qemu-arm64": _packages(*ARM64_PACKAGES),
     "qemu-kernel": _packages("qemu-system-x86", "e2fsprogs", "ipvsadm", "kmod", "nbdkit", "xfsprogs"),
     "mmdebstrap": _packages("mmdebstrap", "debian-archive-keyring"),
+    "vagrant": _packages("vagrant", "vagrant-libvirt"),
     "wireguard": _packages("wireguard-go", "wireguard-tools"),
     "history": Need(
         "git rev-parse --is-shallow-repository | grep false", "get the releases with git fetch --unshallow"
@@ -62,7 +62,6 @@ NEEDS = {
     "python3.11": Need("python3.11 -V", "install it with uv or conda, and put it on the PATH"),
     "python3.12": Need("python3.12 -V", "install it with uv or conda, and put it on the PATH"),
     "python3.15": Need("python3.15 -V", "install it with uv or conda, and put it on the PATH"),
-    "python3.13": Need(f"{NEW_PYTHON} -V", "install it with uv or conda, and set STEERSMAN_ANSIBLE_PYTHON"),
     "postgresql": Need("ls /usr/lib/postgresql/*/bin/postgres", "install Debian's postgresql"),
     "sqlite3": Need("type sqlite3", "install Debian's sqlite3"),
     "glusterfs": Need("ls /usr/sbin/glusterd /usr/sbin/glusterfs", "install Debian's glusterfs-server"),

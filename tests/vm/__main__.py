@@ -1,107 +1,63 @@
-"""Tests Steersman in a Debian guest with systemd, cgroup v2 and AppArmor, whose only network is the test world.
+"""Runs steps of a scenario on a guest that keeps running, so that you can work on one step. This needs root.
 
-A scenario is a module with a `MACHINE` and the `STEPS` to run on it. Disks are cached in build/vm.
-
-- `installed` (the default): `steer cluster init`, and then the pod, network, security and volume tests of `tests/e2e`
-  against the installed units.
-- `first_hour`: `./quickstart`, a logout and a reboot, beside Docker and ufw.
-- `container`: `./quickstart` in a privileged Docker container, and its refusal in an ordinary container.
-- `maintenance`: Package updates and the upgrade from Debian 12 to 13, with running applications.
-- `firewall`: `nft flush ruleset` on Debian 13, and the agent's tables across a restart and an uninstall.
-- `arm64`: An arm64 guest with 16 KiB pages and an x86-64 node, upgraded from the previous release.
-- `vagrant`: `vagrant up` under libvirt. With `STEERSMAN_PLAIN_IMAGE=1`, the machines install all packages and build the
-  release themselves. Name `arm64` and `vagrant` also with `--shell` and `--down`.
-
-If Steersman needs a new Debian package, add it to `offered` in `tests/vm/reference.py`. Run one scenario at a time. To
-work on one step, keep the guest running:
-
-    python -m tests.vm first_hour --keep  # run all steps, and keep the guest even after a failure
+    python -m tests.vm first_hour                  # boot a new guest, and run all steps
     python -m tests.vm first_hour checkout doctor  # copy the working tree again, and repeat one step
-    python -m tests.vm --monitor 'savevm good'  # take a snapshot; `loadvm good` returns to it
+    python -m tests.vm --monitor 'savevm good'     # take a snapshot; `loadvm good` returns to it
     python -m tests.vm --shell
     python -m tests.vm --down
+
+Run one scenario at a time. Name `arm64` and the Vagrant scenarios also with `--shell` and `--down`.
 """
 
 from __future__ import annotations
 
 import os
-import subprocess
-import sys
-import time
-import traceback
-from importlib import import_module
-from pathlib import Path
 
 import click
 
-from tests.check.needs import GUEST_PACKAGES, INSTALL_PACKAGES
-from tests.vm.arm64.cluster import MixedCluster
+from tests.check import needs
 from tests.vm.guest import Guest
-from tests.vm.workstation import Workstation
+from tests.vm.scenario import NAMES, Driver, Scenario, needs_of
 
-SCENARIOS = sorted(path.stem for path in Path(__file__).with_name("scenarios").glob("*.py"))
-Driver = Guest | MixedCluster | Workstation
+
+def checkout(guest: Driver) -> None:
+    """The user's clone has the latest changes of this working tree."""
+    guest.update_checkout()
 
 
 @click.command()
-@click.argument("scenario", default="installed", type=click.Choice(SCENARIOS))
+@click.argument("name", default="installed", type=click.Choice(NAMES))
 @click.argument("selected", nargs=-1, metavar="[STEP]...")
-@click.option("--keep", is_flag=True, help="Leave the guest running, so that steps can be repeated on it.")
-@click.option("--shell", is_flag=True, help="Only open the user's shell on a guest that was kept.")
+@click.option("--shell", is_flag=True, help="Only open the user's shell on the running guest.")
 @click.option("--monitor", metavar="COMMAND", help="Only send QEMU a command: stop, cont, savevm NAME, loadvm NAME.")
-@click.option("--down", is_flag=True, help="Only remove a guest that was kept.")
-def main(scenario: str, selected: tuple[str, ...], keep: bool, shell: bool, monitor: str | None, down: bool) -> None:
-    """Run all steps of a scenario in a new guest, or the named steps on a guest that was kept."""
-    if os.geteuid() != 0:
-        raise click.UsageError("building the guest and its network needs root: run it with sudo")
-    module = import_module(f"tests.vm.scenarios.{scenario}")
-    subprocess.run([*INSTALL_PACKAGES, *getattr(module, "PACKAGES", GUEST_PACKAGES)], check=True)
-    guest: Driver = getattr(module, "DRIVER", Guest)()
+@click.option("--down", is_flag=True, help="Only remove the guest.")
+def main(name: str, selected: tuple[str, ...], shell: bool, monitor: str | None, down: bool) -> None:
+    """Run all steps of a scenario in a new guest, or the named steps on the running one. The guest keeps running."""
+    if missing := needs.missing(["root", *needs_of(name)]):
+        raise click.ClickException(f"{name} {missing}")
+    scenario = Scenario(name)
+    guest = scenario.guest
     if down:
         guest.destroy()
         return
     if (shell or monitor or (selected and "boot" not in selected)) and not guest.pid():
-        raise click.UsageError(f"no guest is running: start one with `python -m tests.vm {scenario} boot`")
+        raise click.UsageError(f"no guest is running: start one with `python -m tests.vm {name} boot`")
     if shell:
         command = guest.shell()
         os.execvp(command[0], command)
     if monitor:
         if not isinstance(guest, Guest):
-            raise click.UsageError(f"{scenario} has no monitor. For Vagrant's machines, use virsh in --shell")
+            raise click.UsageError(f"{name} has no monitor. For Vagrant's machines, use virsh in --shell")
         print(guest.monitor(monitor))
         return
-
-    def boot(guest: Driver) -> None:
-        """A fresh guest boots."""
-        guest.create(module.MACHINE)
-
-    def checkout(guest: Driver) -> None:
-        """The user's clone has the latest changes of this working tree."""
-        guest.update_checkout()
-
-    steps = {step.__name__: step for step in (boot, *([checkout] if selected else []), *module.STEPS)}
+    steps = {step.__name__: step for step in (checkout, *scenario.steps)}
     if unknown := set(selected) - set(steps):
-        raise click.UsageError(f"{scenario} has no step {min(unknown)}: choose from {', '.join(steps)}")
-    verdicts = dict.fromkeys(selected or steps, "not run")
-    started = time.monotonic()
+        raise click.UsageError(f"{name} has no step {min(unknown)}: choose from {', '.join(steps)}")
     try:
-        for step in (steps[name] for name in verdicts):
-            print(f"\n==> {step.__name__}: {step.__doc__}", flush=True)
-            step_started = time.monotonic()
-            try:
-                step(guest)
-            except Exception:
-                traceback.print_exc()
-                verdicts[step.__name__] = f"FAILED after {time.monotonic() - step_started:.0f} s"
-                break
-            verdicts[step.__name__] = f"passed in {time.monotonic() - step_started:.0f} s"
+        for step in [steps[step_name] for step_name in selected] or scenario.steps:
+            scenario.run(step)
     finally:
-        if not keep and not selected:
-            guest.destroy()
-    print(f"\n==> Results after {time.monotonic() - started:.0f} s")
-    for name, verdict in verdicts.items():
-        print(f"{name:20}{verdict}")
-    sys.exit(not all(verdict.startswith("passed") for verdict in verdicts.values()))
+        print(f"\nTo remove the guest: python -m tests.vm {name} --down")
 
 
 main(prog_name="python -m tests.vm")

@@ -1,8 +1,8 @@
 """Cuts a guest's power at each step of receiving a snapshot into a failover copy, and of promoting that copy.
 
-`tests/vm/kernel.sh` runs this module as it does `powercut`, whose limits also apply. Each case has its own disk, and stops
+`test_kernel.py` runs this module as it does `powercut`, whose limits also apply. Each case has its own disk, and stops
 before one of its commands, renames or deletions. When all cases have stopped, the power is cut. The disks are prepared and
-judged outside the guest, which is much faster. `STEERSMAN_GUESTS=failover` runs only this test.
+judged outside the guest, which is much faster.
 """
 
 import multiprocessing
@@ -149,7 +149,8 @@ def judge(case: str, image: Path, *, has_ended: bool) -> str:
     return ""
 
 
-def main(qemu: list[str]) -> None:
+def problems_after_cut(qemu: list[str]) -> dict[str, str]:
+    """Return what is wrong with each case that is not intact."""
     with tempfile.TemporaryDirectory(prefix="steersman-power-", dir="/var/tmp") as name:
         directory = Path(name)
         (directory / "streams").mkdir()
@@ -168,14 +169,10 @@ def main(qemu: list[str]) -> None:
         ended = {case for case, stop in stops.items() if stop.startswith("after")}
         assert {f"receive {STEPS}", f"promote {STEPS}"} <= ended, "an operation has further steps: raise STEPS"
         problems = {case: judge(case, disk, has_ended=case in ended) for case, disk in zip(CASES, disks, strict=True)}
-    for case, problem in problems.items():
-        print(f"{case}: {problem or 'intact'}")
-    assert [case for case, problem in problems.items() if problem] == [CONTROL], "exactly the control must fail"
+    return {case: problem for case, problem in problems.items() if problem}
 
 
-if __name__ == "__main__" and sys.argv[1:]:
-    main(sys.argv[1:])
-elif __name__ == "__main__":
+if __name__ == "__main__":
     sys.addaudithook(count_step)
     for name, device in zip(CASES, sorted(Path("/dev").glob("vd?")), strict=True):
         Case(name, device).start()

@@ -1,17 +1,16 @@
 """Cuts a guest's power while SQLite commits rows on volumes, and checks the rows after the next boot.
 
-`tests/vm/kernel.sh` runs this module with QEMU's command line as its arguments, and without any in the guest.
+`test_kernel.py` cuts the power, and runs this module as a program in the guest.
 Each case has its own disk, so that no other case flushes it. nbdkit gives the disk a write cache that is lost too.
 
 A cut loses all unflushed writes. The test does not cover a disk that keeps only some of them, tears a sector or ignores
-flushes, or a cut while an image is created, grown or checked. `STEERSMAN_GUESTS=power` runs only this test.
+flushes, or a cut while an image is created, grown or checked.
 """
 
 import os
 import random
 import re
 import sqlite3
-import sys
 import tempfile
 import termios
 from collections import Counter
@@ -29,7 +28,6 @@ from steersman_node.volumes.upkeep import preparation
 from tests.support.oldvolumes import give_sparse_image
 from tests.support.patience import wait_until
 
-CUTS = 5
 SIZES = {"reserved": "256Mi", "sparse": "2Gi", "directory": "256Mi"}
 BODY = "printf('%.3000c', char(65 + id % 26))"
 # A case is the host's file system, the kind of volume, and SQLite's journal_mode and synchronous.
@@ -91,10 +89,10 @@ def powered(qemu: list[str], disks: list[Path]) -> Iterator[Popen[str]]:
         yield machine
 
 
-def boot(qemu: list[str], disks: list[Path]) -> str:
+def boot(qemu: list[str], disks: list[Path], chance: random.Random) -> str:
     """Run the guest until every case has committed some rows, cut its power, and return its console output."""
     with powered(qemu, disks) as machine:
-        console, commits, enough = "", Counter[str](), random.randint(10, 40)
+        console, commits, enough = "", Counter[str](), chance.randint(10, 40)
         for line in machine.stdout or ():
             console += line
             commits.update(re.findall(r"(.*): committed", line))
@@ -104,28 +102,27 @@ def boot(qemu: list[str], disks: list[Path]) -> str:
         return console
 
 
-def main(qemu: list[str]) -> None:
+def cases_that_lose_rows(qemu: list[str], cuts: int, seed: int) -> set[str]:
+    chance = random.Random(seed)
     with tempfile.TemporaryDirectory(prefix="steersman-power-", dir="/var/tmp") as directory:
         disks = [Path(directory, str(number)) for number in range(len(CASES))]
         for disk, case in zip(disks, CASES, strict=True):
             run("truncate", "--size=1G", str(disk))
             run(f"mkfs.{case.split()[0]}", "-q", str(disk))
-        console, lost_rows = boot(qemu, disks), set()
-        for cut in range(1, CUTS + 1):
+        console, lost_rows = boot(qemu, disks, chance), set()
+        for cut in range(1, cuts + 1):
             committed = dict(re.findall(r"(.*): committed (\d+)\n", console))
-            console = boot(qemu, disks)
+            console = boot(qemu, disks, chance)
             for case in CASES:
                 ((rows, state),) = re.findall(rf"{case}: recovered (\d+), (.*)", console)
                 print(f"cut {cut}: {case}: {committed[case]} committed, {rows} recovered, {state}", flush=True)
                 # A commit deletes the rollback journal, and SQLite syncs that deletion only with synchronous=extra.
                 if state != "ok" or int(committed[case]) - int(rows) > (1 if "delete full" in case else 0):
                     lost_rows.add(case)
-    assert lost_rows == set(CONTROLS), f"exactly the controls must lose rows, but these cases did: {lost_rows}"
+    return lost_rows
 
 
-if __name__ == "__main__" and sys.argv[1:]:
-    main(sys.argv[1:])
-elif __name__ == "__main__":
+if __name__ == "__main__":
     barrier = Barrier(len(CASES))
     for case, device in zip(CASES, sorted(Path("/dev").glob("vd?")), strict=True):
         Thread(target=recover_and_write, args=(case, device, barrier)).start()

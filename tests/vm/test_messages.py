@@ -12,7 +12,7 @@ import pytest
 from tests.vm.cache import ROOT
 from tests.vm.ruby import ruby
 
-pytestmark = pytest.mark.unbounded
+pytestmark = [pytest.mark.release, pytest.mark.needs("vagrant")]
 
 KVM_AT_LOAD = "sys/module/kvm/parameters/enable_virt_at_load"
 NETWORK_CONF = "etc/libvirt/network.conf"

@@ -1,7 +1,4 @@
-"""The Vagrantfile and scripts/vagrant on simulated workstations, with the real Vagrant and without virtual machines.
-
-These tests need Vagrant and its libvirt plugin, so only `./check vm` runs them.
-"""
+"""The Vagrantfile and scripts/vagrant on simulated workstations, with the real Vagrant and without virtual machines."""
 
 from __future__ import annotations
 
@@ -20,7 +17,7 @@ from tests.vm import workstation
 from tests.vm.cache import ROOT
 from tests.vm.ruby import ruby
 
-pytestmark = pytest.mark.unbounded
+pytestmark = [pytest.mark.release, pytest.mark.needs("vagrant")]
 
 IMAGE = "debian-13-generic-amd64.tar.xz"
 BUILD_BOX = """

@@ -1,4 +1,4 @@
-"""What only an installed host with AppArmor can show. `./check host` runs these."""
+"""What only an installed host with AppArmor can show. The scenario `installed` of `tests/vm` runs these."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from tests.e2e.raised import GUEST, Lab, eventually, pod, service
 from tests.e2e.volumes.volumefaults import claim, user
 from tests.vm.guest import ADDRESS, HOSTNAME
 
-pytestmark = pytest.mark.skipif(GUEST not in os.environ, reason="needs the reference host: ./check host")
+pytestmark = pytest.mark.skipif(
+    GUEST not in os.environ, reason="needs guest: ./check tests/vm/test_scenarios.py -k installed"
+)
 LABEL = "cat /proc/self/attr/current"
 UNCONFINED = {"type": "Unconfined"}
 RESTRICTED = {

@@ -1,6 +1,6 @@
 """A whole lab with `--encrypt-pod-traffic`: the nodes exchange and rotate their keys through the control plane.
 
-It needs a kernel with WireGuard, so ./check kernel runs it in a guest.
+It needs a kernel with WireGuard, so `tests/vm` runs it in a guest.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Encrypted pod traffic, on a kernel that has WireGuard. `./check kernel` runs these tests in a guest."""
+"""Encrypted pod traffic, on a kernel that has WireGuard. `tests/vm` runs these tests in a guest."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pod traffic across real NAT, on a kernel that has WireGuard. `./check kernel` runs these tests in a guest.
+"""Pod traffic across real NAT, on a kernel that has WireGuard. `tests/vm` runs these tests in a guest.
 
 The switch is the internet. A router drops what it does not forward, and has no hairpin NAT.
 """

@@ -1,4 +1,4 @@
-"""Containers on a kernel that booted with cgroup_disable=memory, as Raspberry Pi OS does. `./check kernel` runs these."""
+"""Containers on a kernel that booted with cgroup_disable=memory, as Raspberry Pi OS does. `tests/vm` runs these."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Containers on a kernel that enforces SELinux. `./check kernel` runs these.
+"""Containers on a kernel that enforces SELinux. `tests/vm` runs these.
 
 The policy is a minimal one: a container reads only the files whose categories it has. All else is allowed.
 """

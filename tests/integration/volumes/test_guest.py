@@ -1,4 +1,4 @@
-"""Volumes that need more of a kernel than all have, project quotas and NFS. `./check kernel` runs them in a
+"""Volumes that need more of a kernel than all have, project quotas and NFS. `tests/vm` runs them in a
 guest, whose NFS server they start.
 """
 

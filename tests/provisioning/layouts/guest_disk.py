@@ -1,9 +1,4 @@
-"""Prepares at native speed what an emulated guest would take many minutes for.
-
-    python -m tests.provisioning.layouts.guest_disk FILE
-
-FILE becomes the guest's /var/lib/steersman, with an unpacked release and the packages of bare hosts.
-"""
+"""Prepares at native speed what an emulated guest would take many minutes for."""
 
 from __future__ import annotations
 
@@ -16,11 +11,13 @@ from pathlib import Path
 from tests.provisioning.bare_hosts import LAYERS, packages_layer
 from tests.provisioning.layouts.layout import unpacked_release
 
-PACKAGES = ("ufw",)  # as in the modules test_guest_*.py
+MODULES = sorted(Path(__file__).parent.glob("test_guest_*.py"))
+PACKAGES = ("ufw",)  # as in these modules
 SIZE = "24G"  # sparse
 
 
-def main(disk: str) -> None:
+def create(disk: Path) -> None:
+    """Write the guest's /var/lib/steersman, with an unpacked release and the packages of bare hosts."""
     layer = packages_layer(PACKAGES)
     with tempfile.TemporaryDirectory(dir=LAYERS.parent) as directory:
         contents = Path(directory, "contents")
@@ -30,17 +27,12 @@ def main(disk: str) -> None:
         for source, target in ((layer, cached_layer), (release, contents / "release")):
             subprocess.run(["cp", "--archive", "--link", source, target], check=True)
         contents.chmod(0o755)
-        Path(disk).unlink(missing_ok=True)
         options = ("-q", "-t", "ext4", "-O", "^has_journal", "-m", "0")
         subprocess.run(["mke2fs", *options, "-d", contents, disk, SIZE], check=True)
     # Importing the tests leaves their bytecode.
     environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
     subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "--collect-only", *Path(__file__).parent.glob("test_guest_*.py")],
+        [sys.executable, "-m", "pytest", "-q", "--collect-only", *MODULES],
         env=environment,
         check=True,
     )
-
-
-if __name__ == "__main__":
-    main(sys.argv[1])

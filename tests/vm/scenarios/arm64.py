@@ -24,7 +24,6 @@ from steersman_lab import images, registry_images
 from steersman_lab.balancer import enter_network
 from steersman_lab.images import File
 from steersman_lab.topology import Host
-from tests.check.needs import ARM64_PACKAGES
 from tests.provisioning.plays import RELEASE, build_release
 from tests.provisioning.upgrades import ARCHIVE, released
 from tests.vm import mirror
@@ -33,7 +32,6 @@ from tests.vm.arm64.cluster import ARM, MixedCluster
 from tests.vm.guest import wait_for
 
 DRIVER = MixedCluster
-PACKAGES = ARM64_PACKAGES
 TIMEOUT = "--timeout 20m"
 STEER = "steer -n mixed"
 BOTH_PLATFORMS = "--platform linux/amd64,linux/arm64"

@@ -1,7 +1,6 @@
 """A cluster of virtual machines, from `vagrant up` to `vagrant destroy`.
 
-The image already has the packages and a build of the release, which saves emulated time. With STEERSMAN_PLAIN_IMAGE=1,
-the machines install and build them.
+The image already has the packages and a build of the release, which saves emulated time.
 
 The image has the packages, partitions, GRUB, cloud-init and network configuration of Debian's, and kernel options that
 speed up emulation. Vagrant gets a fresh checkout with Windows line endings, and a PATH without Python, Ansible or a
@@ -22,11 +21,10 @@ from typing import Any
 from tests.e2e.raised import STEER, eventually
 from tests.vm import box
 from tests.vm.cache import ROOT
-from tests.vm.workstation import DEBIAN_MIRROR, PYTHON_INDEX, REGISTRY, Workstation
+from tests.vm.workstation import DEBIAN_MIRROR, REGISTRY, Workstation
 
 DRIVER = Workstation
-IS_PLAIN = bool(os.getenv("STEERSMAN_PLAIN_IMAGE"))
-MACHINE = partial(box.plain, DEBIAN_MIRROR, PYTHON_INDEX) if IS_PLAIN else box.preinstalled
+MACHINE = box.preinstalled
 PODS_CGROUP = "/sys/fs/cgroup/steersman.slice/steersman-pods.service"
 CLOCK_ERROR_S = 3.0
 SUSPENDED_S = 30.0
@@ -44,11 +42,11 @@ def settings(host: Workstation) -> None:
     assert "nodes must be a number" in host.run("sh", "-c", "! STEERSMAN_NODES=many vagrant validate 2>&1")
 
 
-def up(host: Workstation) -> None:
+def up(host: Workstation, *, is_plain: bool = False) -> None:
     """`vagrant up` creates a working cluster, says how to use it, and leaves a kubeconfig."""
     output = host.vagrant("up", "--provision", "--no-destroy-on-error")  # so that this step can be repeated
     assert f"export KUBECONFIG={host.credentials / 'kubeconfig'}" in output
-    assert ("no internet access" in output) != IS_PLAIN  # only the plain image knows this workstation's mirror
+    assert ("no internet access" in output) != is_plain  # only the plain image knows this workstation's mirror
     monitoring = os.getenv("STEERSMAN_MONITORING") == "true"
     assert ("Grafana is not running on node-1" in output) == monitoring  # it cannot be downloaded here
     assert not (host.checkout / ".venv").exists()
