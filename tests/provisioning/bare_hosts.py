@@ -4,7 +4,7 @@ They are on a lab's segment (`steersman_lab.topology`), beside its registry, and
 tests of `ansible/`. They boot within two seconds. Packages that this machine lacks (a server for SSH, chrony) are
 installed once into a layer of their own, kept in `LAYERS`; this machine's own packages stay as they are.
 
-They differ from real hosts, and from the guests of the suites `host` and `guests`, in these ways:
+They differ from real hosts, and from the guests of `tests/vm`, in these ways:
 
 - They use this machine's kernel, without AppArmor, udev, loading of modules or setting of the clock.
 - In a reboot, systemd stops its units, and the test boots the host again with a new boot ID.

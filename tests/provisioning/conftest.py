@@ -8,6 +8,7 @@ import pytest
 
 from steersman_lab import cgroups, network
 from tests.provisioning.administrator import Administrator
+from tests.provisioning.ansibles import ansible  # noqa: F401 (a fixture)
 from tests.provisioning.plays import Site, build_release
 from tests.provisioning.shop import Shop
 from tests.support.claims import Claim, clear_abandoned
@@ -19,7 +20,12 @@ def release() -> None:
 
 
 @pytest.fixture(scope="module")
-def site(request: pytest.FixtureRequest, release: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+def site(
+    request: pytest.FixtureRequest,
+    release: None,
+    ansible: None,  # noqa: F811
+    tmp_path_factory: pytest.TempPathFactory,
+) -> Iterator[Site]:
     """As many hosts as the file's HOSTS says; taking them down must leave nothing. The parameter is their IP family."""
     control, nodes = request.module.HOSTS
     made = Site(control, nodes, tmp_path_factory.mktemp("home"), ip_family=getattr(request, "param", "ipv4"))

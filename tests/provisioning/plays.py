@@ -226,11 +226,6 @@ class Site:
                 one.result(timeout=2 * REQUEST_S)
 
 
-def variants(*values: str, in_soak: Sequence[str]) -> list[str]:
-    """Return a test's parameters. Those that repeat a feature are added only with STEERSMAN_INSTALLATIONS=all."""
-    return [*values, *in_soak] if os.environ.get("STEERSMAN_INSTALLATIONS") == "all" else list(values)
-
-
 def another_release(target: Path, name: str = "next-release", *, broken: bool = False) -> str:
     """Write the same release under another name, as a new version would be; answers that name.
 
@@ -254,7 +249,7 @@ def another_release(target: Path, name: str = "next-release", *, broken: bool = 
 
 
 def build_release() -> None:
-    """Pack this checkout for the hosts' Python, unless that is done. Suites run in parallel, and share the archive."""
+    """Pack this checkout for the hosts' Python, unless that is done. Modules run in parallel, and share the archive."""
     script = ROOT / "scripts/build-release"
     options = ("--if-changed", "--python", hostfacts.pythons()[0])
     subprocess.run(["flock", "--close", script, script, *options], check=True, timeout=PLAY_S)

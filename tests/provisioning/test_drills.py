@@ -10,13 +10,12 @@ import pytest
 
 from steersman_lab.commands.drill import FAULTS
 from tests.e2e.raised import eventually
-from tests.provisioning.plays import ROOT, Site, variants
+from tests.provisioning.plays import ROOT, Site
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
 HOSTS = (3, 2)
 DATA = "/var/lib/steersman/control"
-SAMPLE = ("kill-node", "slow-disk")  # one cuts a host off and kills a server, and one restarts a member with settings
-OTHER_FAULTS = [fault for fault in FAULTS if "Labs only" not in FAULTS[fault] and fault not in SAMPLE]
+HOST_FAULTS = [fault for fault in FAULTS if "Labs only" not in FAULTS[fault]]
 TRACES = (
     "ip rule | grep -E '^[12]:'; systemctl list-timers --all | grep drill;"
     f"ls -d /run/steersman-drill {DATA}/drill-filler /run/systemd/system/*/drill.conf 2>/dev/null; true"
@@ -68,7 +67,7 @@ def test_nothing_is_done_without_consent(site: Site) -> None:
     assert "drill-" not in site.steer("get", "namespaces")
 
 
-@pytest.mark.parametrize("fault", variants(*SAMPLE, in_soak=OTHER_FAULTS))
+@pytest.mark.parametrize("fault", HOST_FAULTS)
 def test_promises_hold_and_nothing_is_left(site: Site, fault: str) -> None:
     running = drill(site, fault, "--for", "20s", "--yes", "-o", "json")
     await_fault(running)

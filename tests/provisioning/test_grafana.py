@@ -8,10 +8,11 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.raised import eventually
+from tests.provisioning.ansibles import each_ansible
 from tests.provisioning.grafana_package import repository
 from tests.provisioning.plays import PLAY_S, Site
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(3 * PLAY_S)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3 * PLAY_S), each_ansible]
 HOSTS = (1, 1)
 REPOSITORY = "http://127.0.0.1:8099"
 KEY = "/etc/apt/keyrings/steersman-grafana.asc"

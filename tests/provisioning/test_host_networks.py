@@ -21,11 +21,10 @@ from steersman_lab.registry_images import in_thread
 from steersman_lab.topology import Host
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import AWAIT_NETWORKD, STEER, WITHOUT_UDEV, everywhere, give, join, steer
-from tests.provisioning.plays import RELEASE, ROOT, Site, variants
+from tests.provisioning.plays import RELEASE, ROOT, Site
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 both_families = pytest.mark.parametrize("site", ["ipv4", "ipv6"], indirect=True)
-ipv6_in_soak = pytest.mark.parametrize("site", variants("ipv4", in_soak=["ipv6"]), indirect=True)
 HOSTS = (1, 1)  # both become control hosts
 PACKAGES = ("firewalld", "network-manager", "ufw")
 FEDORA = """
@@ -131,7 +130,7 @@ def test_the_ports_are_open_in_both_directions_also_after_a_reload(site: Site, p
 
 
 @pytest.mark.usefixtures("pods")
-@ipv6_in_soak
+@both_families
 def test_join_names_the_ports_that_are_closed_towards_the_new_host(site: Site) -> None:
     fedora, ubuntu = everywhere(site)
     steer(site, f"cluster transfer-leader {fedora.name}")
@@ -169,7 +168,7 @@ def test_router_advertisements_are_accepted_while_forwarding_is_on(site: Site, r
             )
 
 
-@ipv6_in_soak
+@both_families
 def test_pods_stay_connected_when_the_firewall_stops_and_starts(site: Site, pods: list[str]) -> None:
     for action in ("stop", "start"):
         site.on(everywhere(site)[0], f"systemctl {action} firewalld")
@@ -184,7 +183,7 @@ def test_pods_stay_connected_when_the_firewall_stops_and_starts(site: Site, pods
     ],
     ids=["NetworkManager", "networkd"],
 )
-@ipv6_in_soak
+@both_families
 def test_a_restarted_network_manager_changes_nothing(
     site: Site, pods: list[str], index: int, restart: str, listing: str
 ) -> None:
@@ -202,13 +201,13 @@ def test_a_restarted_network_manager_changes_nothing(
     await_pod_traffic(site, pods)
 
 
-@ipv6_in_soak
+@both_families
 def test_pods_are_connected_again_after_the_uplink_was_down(site: Site, pods: list[str]) -> None:
     site.on(everywhere(site)[1], "ip link set eth0 down; ip link set eth0 up")
     await_pod_traffic(site, pods)
 
 
-@ipv6_in_soak
+@both_families
 def test_an_upgrade_removes_the_clock_timer_and_configures_the_network_manager(site: Site, pods: list[str]) -> None:
     host = everywhere(site)[0]
     for unit in (ROOT / "installer/steersman_installer/files").glob("steersman-clock.*"):
@@ -226,7 +225,7 @@ def test_an_upgrade_removes_the_clock_timer_and_configures_the_network_manager(s
     assert site.on(host, f"{POD_NETWORK}; {repairs}") == before
 
 
-@ipv6_in_soak
+@both_families
 def test_without_our_files_networkd_changes_the_pod_network(site: Site, pods: list[str]) -> None:
     """This shows that the restart test can fail."""
     host = everywhere(site)[1]
@@ -245,7 +244,7 @@ def test_without_our_files_networkd_changes_the_pod_network(site: Site, pods: li
 
 
 @pytest.mark.usefixtures("pods")
-@ipv6_in_soak
+@both_families
 def test_uninstall_removes_the_rules_and_files(site: Site) -> None:
     fedora, ubuntu = everywhere(site)
     steer(site, "delete pods --all")

@@ -14,11 +14,12 @@ import pytest
 from steersman.clock import SystemClock
 from steersman_control.ca.files import PkiFolder
 from steersman_node.controlplane.credentials import certificate_request
+from tests.provisioning.ansibles import each_ansible
 from tests.provisioning.commands import NODE_PORT, serve_guestbook
 from tests.provisioning.plays import Site, another_release
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600), each_ansible]
 HOSTS = (3, 2)
 
 

@@ -9,9 +9,10 @@ import pytest
 
 from steersman_common.volumes.local import DEFAULT_PARENT
 from tests.e2e.raised import eventually
+from tests.provisioning.ansibles import each_ansible
 from tests.provisioning.plays import COMMAND_S, Site
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600), each_ansible]
 HOSTS = (1, 1)
 PLAYBOOK = "drain-and-remove-node.yml"
 READ = f"cat {DEFAULT_PARENT}/pvc-*/rows"

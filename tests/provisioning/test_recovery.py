@@ -20,7 +20,7 @@ from tests.provisioning.commands import (
     switch_off,
     switch_on,
 )
-from tests.provisioning.plays import Site, variants
+from tests.provisioning.plays import Site
 from tests.provisioning.snapshots import restore_snapshot
 from tests.support.manual import runbook
 from tests.support.restic import create_repository
@@ -28,7 +28,7 @@ from tests.support.restic import create_repository
 pytestmark = [
     pytest.mark.release,
     pytest.mark.timeout(3600),
-    pytest.mark.parametrize("site", variants("ipv4", in_soak=["ipv6"]), indirect=True),
+    pytest.mark.parametrize("site", ["ipv4", "ipv6"], indirect=True),
     pytest.mark.usefixtures("cluster"),
 ]
 HOSTS = (3, 2)  # the last host is a spare

@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 
 from tests.e2e.raised import eventually
+from tests.provisioning.ansibles import each_ansible
 from tests.provisioning.plays import Site
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3600), each_ansible]
 HOSTS = (1, 1)
 LOG = "/var/lib/steersman/stops/log"
 HARMLESS_POWER_OFF = f"""

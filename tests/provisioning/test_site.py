@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import pytest
 
+from tests.provisioning.ansibles import also_other_ansibles
 from tests.provisioning.plays import PLAY_S, Site
 
-pytestmark = pytest.mark.timeout(3 * PLAY_S)
+pytestmark = [pytest.mark.timeout(3 * PLAY_S), also_other_ansibles]
 HOSTS = (1, 0)
 
 

@@ -6,9 +6,10 @@ import copy
 
 import pytest
 
+from tests.provisioning.ansibles import each_ansible
 from tests.provisioning.plays import PLAY_S, Site
 
-pytestmark = pytest.mark.timeout(3 * PLAY_S)
+pytestmark = [pytest.mark.timeout(3 * PLAY_S), each_ansible]
 HOSTS = (1, 1)
 TAKEN = "172.29.0.50"  # an address that two hosts have
 

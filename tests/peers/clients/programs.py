@@ -24,7 +24,6 @@ LINTERS: dict[str, Callable[[], None]] = {
     "go": lambda: toolchains.lint_go(HERE / "go"),
     "rust": lambda: toolchains.lint_cargo(HERE / "rust"),
 }
-LIBRARIES = os.environ.get("STEERSMAN_LIBRARIES", "go,fabric8,java,javascript").split(",")
 
 
 class Program:

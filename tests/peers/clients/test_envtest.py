@@ -22,7 +22,7 @@ EXAMPLE = ROOT / "examples/operator"
 def test_example_passes_its_tests(tmp_path):
     variables = {
         "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
-        "KUBEBUILDER_CONTROLPLANE_START_TIMEOUT": "5m",  # other suites share the machine
+        "KUBEBUILDER_CONTROLPLANE_START_TIMEOUT": "5m",  # other tests share the machine
     }
     command = ["sh", "-ec", 'eval "$(steer envtest "$0")"; go test -count=1 -v .', str(tmp_path)]
     result = subprocess.run(

@@ -19,12 +19,13 @@ from pathlib import Path
 import pytest
 
 from steersman_lab import faults
+from tests.check import needs
 from tests.differential import servers
 from tests.differential.engine.client import Cluster
 from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import Lab, eventually
 from tests.peers.clients.network import Balancer, ClusterInSwitch, dropped_connections
-from tests.peers.clients.programs import BUILDS, LIBRARIES, LINTERS, Program
+from tests.peers.clients.programs import BUILDS, LINTERS, Program
 from tests.peers.clients.scenario import LOG, PAGE, SERVER, Scenario, define_widgets, prepare
 
 pytestmark = [
@@ -41,6 +42,11 @@ JITTER_S = 15
 SLOWER_THAN_LIMIT = {"fabric8"}  # on Kubernetes too
 
 Scenarios = dict[str, Scenario]  # by library
+
+
+def parameters(libraries: Iterable[str]) -> list[object]:
+    """The other programs also run on a machine without Rust."""
+    return [pytest.param(name, marks=pytest.mark.needs("cargo") if name == "rust" else ()) for name in libraries]
 
 
 class Launcher:
@@ -79,7 +85,7 @@ class Launcher:
 
 @pytest.fixture(scope="module")
 def commands() -> dict[str, list[str]]:
-    return {library: BUILDS[library]() for library in LIBRARIES}
+    return {library: build() for library, build in BUILDS.items() if library != "rust" or needs.is_met("cargo")}
 
 
 @pytest.fixture(scope="module")
@@ -156,7 +162,7 @@ def recovery_times(scenarios: Scenarios, fault_at: float) -> dict[str, float]:
 class TestOneRun:
     """The same processes go through all of these tests."""
 
-    @pytest.fixture(params=LIBRARIES)
+    @pytest.fixture(params=parameters(BUILDS))
     def scenario(self, request: pytest.FixtureRequest, scenarios: Scenarios) -> Scenario:
         return scenarios[request.param]
 
@@ -261,7 +267,7 @@ def test_informers_leave_a_dead_connection_no_later_than_on_kubernetes(
     lab.settle()
 
 
-@pytest.mark.parametrize("library", [library for library in LIBRARIES if library in LINTERS])
+@pytest.mark.parametrize("library", parameters(LINTERS))
 def test_the_program_passes_its_linters(library: str) -> None:
     """javac lints while it builds, and `./check lint` covers JavaScript."""
     LINTERS[library]()

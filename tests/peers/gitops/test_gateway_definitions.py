@@ -1,13 +1,11 @@
 """The Gateway controller works with the published Gateway API definitions, which come from their Go module.
 
-Each release is installed after the previous one was deleted, as a tool that prunes would do it. Set
-STEERSMAN_GATEWAY_RELEASES=all for every minor release in both channels.
+Each release is installed after the previous one was deleted, as a tool that prunes would do it.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,9 +22,7 @@ from tests.support.patience import wait_until
 pytestmark = [pytest.mark.release, pytest.mark.needs("go")]
 
 RELEASES = ("v1.0.0", "v1.1.0", "v1.2.1", "v1.3.0", "v1.4.1", "v1.5.1", "v1.6.3")
-ALL_BUNDLES = [(release, channel) for release in RELEASES for channel in ("standard", "experimental")]
-SOME_BUNDLES = [(RELEASES[0], "experimental"), ("v1.3.0", "standard"), (RELEASES[-1], "experimental")]
-BUNDLES = ALL_BUNDLES if os.environ.get("STEERSMAN_GATEWAY_RELEASES") == "all" else SOME_BUNDLES
+BUNDLES = [(release, channel) for release in RELEASES for channel in ("standard", "experimental")]
 
 BACKEND = {"name": "web", "namespace": "backends", "port": 80}
 LISTENERS = [

@@ -1,6 +1,4 @@
-"""Which program plays which scenario, and which of them plain `./check` leaves to `./check --all`."""
-
-from pathlib import Path
+"""Which program plays which scenario, and which of them plain `./check` leaves to the release."""
 
 # `steer` plays these too.
 WITH_STEER = (
@@ -31,12 +29,6 @@ WITH_STEER = (
     "top",
     "wait",
 )
-# Discovery one group at a time, OpenAPI 2, validation and three-way patches on the client's side, older API versions.
-WITH_OLDEST_KUBECTL = ("api", "apply", "apply-prune", "create-others", "explain", "get-watch")
 # Plain `./check` plays only these. tests/integration/conformance covers the kinds, and tests/sim/cli more of steer.
 SAMPLE_WITH_KUBECTL = ("apply-serverside", "copying", "customresource", "escalation", "get", "pods", "rbac")
 SAMPLE_WITH_STEER = ("edit", "get-all", "logs", "patch")
-
-
-def is_slow_with_kubectl(scenario: Path, *, is_newest: bool) -> bool:
-    return not is_newest or scenario.stem not in SAMPLE_WITH_KUBECTL

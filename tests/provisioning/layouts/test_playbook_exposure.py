@@ -7,13 +7,14 @@ import pytest
 from steersman_installer.hostfacts import has_wireguard
 from tests.e2e.raised import eventually
 from tests.provisioning import grafana_package
+from tests.provisioning.ansibles import each_ansible
 from tests.provisioning.commands import give
 from tests.provisioning.layouts import exposure
 from tests.provisioning.layouts.exposure import SSH_PORT
 from tests.provisioning.layouts.layout import Layout
 from tests.provisioning.plays import PLAY_S
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(3 * PLAY_S)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(3 * PLAY_S), each_ansible]
 HOSTS = (1, 1)
 PUBLIC = ("203.0.113.10", "203.0.113.11")
 REPOSITORY = "http://127.0.0.1:8099"

@@ -9,7 +9,11 @@ from tests.provisioning.layouts.layout import Layout
 from tests.provisioning.layouts.vpn import Vpn
 from tests.provisioning.plays import COMMAND_S
 
-pytestmark = [pytest.mark.needs("wireguard"), pytest.mark.release, pytest.mark.timeout(3600)]
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.needs("wireguard"),
+    pytest.mark.timeout(3600),
+]
 HOSTS = (1, 2)
 PACKAGES = ("ufw",)
 VPS = "203.0.113.10"
