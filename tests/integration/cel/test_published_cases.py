@@ -40,7 +40,6 @@ EXCEPTIONS = {
             r"string_ext/format/.*(scientific notation|infinity support).*",
             r"string_ext/format/(list support for string|map support.*|dyntype support for (lists|maps))",
         ),
-        "Kubernetes refuses IPv4-mapped addresses": (r"network_ext/ipv4/ipv4_(not_)?equals_ipv6",),
         "Kubernetes returns a value instead of an error": (
             r"fields/qualified_identifier_resolution/map_(key_float|key_null|value_repeat_key\w*)",
             r"optionals/optionals/map_(null_entry_no_such_key|present_key_invalid_field)",
