@@ -5,6 +5,9 @@ such as `@daily`, and `@every DURATION`. If both day fields are restricted, a da
 it must match both (crontab(5)).
 
 The caller supplies the time zone. Times that daylight saving skips do not run, and times that it repeats run twice.
+
+The libraries differ from Kubernetes: croniter 8.0 runs in the hour that daylight saving skips, and cronsim 2.9 rejects
+`@hourly`.
 """
 
 from __future__ import annotations

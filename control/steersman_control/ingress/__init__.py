@@ -17,4 +17,9 @@
 
 `steersman_common.components.ingressclass` decides which Ingresses are served.
 Translation is pure. `steersman_control.ingress.controller` watches the objects, updates the nodes and writes the objects' status.
+
+The leader builds one model of ports, hosts and routes, which the mesh uses too, and each agent generates Envoy's
+resources from it. If the agents translated the objects, every node would repeat the work, and the leader would still
+need it for the statuses. If the leader generated Envoy's resources, every change of an endpoint or a certificate would
+pass through it.
 """

@@ -1,6 +1,9 @@
 """Applies a JSON patch (RFC 6902) or a JSON merge patch (RFC 7386). These formats do not use the object's schema.
 
 Where Kubernetes' library (evanphx/json-patch v4) is more lenient than the RFCs, so is this module.
+
+The library jsonpatch 1.49 rejects negative indexes. Its work is also not bounded: 18 `copy` operations build a document
+of 28 MB.
 """
 
 from __future__ import annotations

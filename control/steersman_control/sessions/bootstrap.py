@@ -1,4 +1,10 @@
-"""Issues node certificates in exchange for join tokens, and renews them."""
+"""Issues node certificates in exchange for join tokens, and renews them.
+
+The service has a port of its own, because a Python gRPC server cannot make client certificates optional. Dropping that
+requirement on the main port would move authentication from TLS into our own code. So unauthenticated clients reach only
+this small service. A host sends its token only after it has verified the CA by its hash. A node whose certificate has
+expired renews it here too.
+"""
 
 from __future__ import annotations
 

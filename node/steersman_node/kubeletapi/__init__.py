@@ -12,4 +12,8 @@ The control plane never uses this port. Logs, exec and `nodes/proxy` go through 
 The agent remembers an allowed request for 60 seconds, and a refused request for 5 seconds. It returns 429 above 20
 requests with new credentials in one second, and 503 if it cannot reach the leader. Each connection carries one request.
 The serving certificate is for the node's `--address` and name, and lasts one day.
+
+The leader signs that certificate without an approval, but never for a member's address. The HTTP server is our own,
+because every pod can reach the port, and aiohttp cannot limit connections before their TLS handshake. The API runs no
+commands, so `nodes/proxy` allows none in other teams' pods.
 """

@@ -17,6 +17,10 @@ reach the port, so these measures protect it:
   terminals nor changes, whatever the holder of the key sends.
 - Other local accounts can read a browser's command line. The code that is passed there is therefore a separate code, which
   on Linux only the user's own account can redeem.
+
+A client certificate in the browser would need two imports, and would be presented for other sites' requests too. An
+injected script could read the key, so the content security policy allows only the dashboard's own files. `steer ui`
+makes changes itself, so that the forecast and the change run the same code.
 """
 
 from __future__ import annotations

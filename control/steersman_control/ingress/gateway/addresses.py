@@ -5,6 +5,9 @@ separate port of the nodes' proxies. All other Gateways share the address and th
 allows it.
 
 A Gateway keeps its kind of address, because DNS records point to it. Its condition `OWN_ADDRESS` records the kind.
+
+Separate ports work with any load balancer. Filter chains by destination address would not, because a balancer that
+proxies changes that address. Envoy pods for each Gateway would need an image, and cost memory.
 """
 
 from __future__ import annotations

@@ -12,5 +12,7 @@ How the parts fit:
     administration  the operations behind `steer cluster`
     store      the `Store`, built from these parts
 
-docs/internals/decisions/013-etcd-backend.md gives the reasons.
+etcd has no indexes, filtered watches or causes, and its values do not contain their revision. So each member keeps a
+mirror, and uses as much memory as with the embedded store. Transactions are not batched: several would get the same
+revision, and one failed comparison would fail them all.
 """

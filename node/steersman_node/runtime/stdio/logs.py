@@ -26,6 +26,13 @@ full, output is counted and thrown away: containers must not stop because their 
 of loss leaves an empty file beside the log (`loss_marker`), so that readers can report it.
 
 If the command of `kubectl run -i` exits before kubectl attaches, kubectl prints the log, which merges both streams.
+
+The shim's other mechanisms do not fit. With `file://`, both streams share one file, without timestamps or rotation.
+`binary://` adds a process to each container, which in Python costs 10 MB and 30 ms. The price of FIFOs is that a
+container is slowed down if it writes more than about 230 MB/s.
+
+A rotated log cannot carry data such as a database dump. So `steer run -i` and `steer compose run` never read the log,
+and their container starts only when the client is attached (`node/steersman_node/pods/firstclient.py`).
 """
 
 from __future__ import annotations

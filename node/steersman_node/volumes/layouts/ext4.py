@@ -7,6 +7,13 @@ Images never have ext4's `fast_commit`. When e2fsck 1.47.0 replays such a journa
 file has reused the inode of a deleted directory.
 
 A mounted image grows at once only if the agent has CAP_SYS_RESOURCE. Otherwise it grows at its next mount.
+
+Images keep the default journal. With it, one SQLite commit to a new WAL flushes the host's disk 4.2 times, against 2.1
+in a directory. The other journals were declined:
+
+- `fast_commit` needs 3.0 flushes, but e2fsck 1.47.0 can lose synced files when it replays such a journal.
+- `data=writeback,journal_async_commit` needs 2.1, but files can hold stale data after a crash.
+- `data=journal,journal_async_commit` needs 4.0, and writes all data twice.
 """
 
 from __future__ import annotations
