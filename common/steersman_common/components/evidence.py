@@ -12,6 +12,10 @@ While Traefik's CRDs exist, any user who can run its image can cause the detecti
 but new ones need the class `steersman`, as `steer why` tells their authors. The detection is not limited to the
 workload's namespace: Traefik usually serves others, with a role of any name, and a wrong guess would bypass its logins.
 The owner's choice overrides the detection.
+
+Traefik's middlewares on an entry point, and its provider for ingress-nginx, are recognized only in its flags and
+variables. A configuration file is not read. While Traefik's CRDs exist, any user who can run its image can cause the
+detection. Every team's new Ingresses then need `ingressClassName: steersman`.
 """
 
 from __future__ import annotations

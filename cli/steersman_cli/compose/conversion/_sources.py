@@ -13,6 +13,11 @@ A container gets the node's own path. Only the project's files, when `steer` run
 Data never changes its place: a hostPath that a workload mounts wins, then an existing claim, then the table. A source
 inside a claim's directory is a subPath of that claim. The project's paths and those outside it never share a claim,
 because they are on different machines when `steer` runs elsewhere.
+
+A file inside a claim in place is that very file, and no copy. A missing directory is created, unless `create_host_path`
+is false. With `mode: global`, each node's own directory is a hostPath instead of a claim in place.
+
+`convert --for machines` follows the column "elsewhere", fills no claim, and prints a hostPath for a claim in place.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Asks a cluster whether it is a lab, whether this machine is one of its nodes, and what services have of their nodes."""
+"""Asks a cluster whether it is a lab, whether this machine is one of its nodes, and what services have of their nodes.
+
+This machine is a node if its machine ID and its boot ID both match that node's.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,10 @@ The steps are *due* if the service's template differs from the one that runs, if
 user forces new containers. Each then runs as a Job, whose annotation RUN_FOR names that change. The annotation is
 removed once the service has got its new template. A successful Job that still has it is therefore the work of an `up`
 that did not get that far, and is not repeated. After a step has failed, all steps run again, as with Docker.
+
+Each run of a step or a job gets new anonymous volumes, which are deleted with its pod. A step shares those of its
+service, and `volumes_from` keeps a job's. `convert` prints a Job for each step, and warns that the service does not
+wait for it.
 """
 
 from __future__ import annotations
