@@ -1,4 +1,4 @@
-"""Translates ingress-nginx's annotations and settings into the routing model. `./check nginx` tests this.
+"""Translates ingress-nginx's annotations and settings into the routing model. tests/peers/nginx tests this.
 
     values           reads and checks single values            annotations      all annotations of one Ingress
     globalsettings   the ConfigMap for all Ingresses           variables        nginx's variables in values
