@@ -9,6 +9,7 @@ const { loadSync } = require("@grpc/proto-loader");
 const options = { includeDirs: [process.env.PROTO_DIR], longs: String, enums: String, defaults: true };
 const api = grpc.loadPackageDefinition(loadSync("steersman/v1/objects.proto", options)).steersman.v1;
 
+// For a client certificate, use `createSsl(ca, key, certificate)` without a token.
 const credentials = grpc.credentials.combineChannelCredentials(
   grpc.credentials.createSsl(readFileSync("ca.crt")),
   grpc.credentials.createFromMetadataGenerator((_, done) => {
