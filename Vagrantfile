@@ -4,6 +4,10 @@
 #
 # Change SETTINGS in lab.yaml beside this file (`nodes: 4`), or with environment variables (STEERSMAN_NODES=4), which take
 # precedence. `steer cluster create --provider vagrant` loads this file with a separate lab.yaml for each cluster.
+#
+# `qemu` is about ten times slower than `kvm`. Another `box` needs Debian 12 or 13. Set `ip_family: ipv6` before the
+# first start, with a box that uses systemd-networkd. Pods then have no internet access, and you reach Services with
+# `steer port-forward`.
 %w[lab workstation cloud_box conflicts progress provisioner].each do |name|
   require File.expand_path("scripts/vagrant/#{name}", __dir__)
 end

@@ -7,6 +7,13 @@
 #     -e drain_timeout_s=600          how long an eviction, and then its replacement, may take
 #     -e reboot_timeout_s=900         how long a host, and then its member, node and pods, may take to return
 # The decisions are in cli/steersman_cli/commands/admin/reboots.
+#
+# Every host is rebooted, even if no update needs it. apt keeps your configuration files, and holds back an update that
+# would remove a package. Compose containers that are stopped, or have no other node, stay and keep their files.
+# Nothing replaces a pod without a controller, the pod of a Job without a retry, or one that can run only on a node that
+# you have cordoned. A disruption budget that would never allow an eviction stops the playbook before it begins.
+# After a failed drain, the node is uncordoned. After a failed update or reboot, it stays cordoned. The next run takes
+# that host first, and then all the others, unless --limit leaves them out.
 - name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'control:nodes:monitoring:storage') }}"
   gather_facts: false

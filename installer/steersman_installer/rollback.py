@@ -5,6 +5,9 @@ are not restored, because they describe the cluster as it is now.
 
 The flags that connect a host to its cluster, and the members' security flags, keep their current values (`KEPT_FLAGS`).
 The restored files for the kernel, chrony and the network managers apply from the next boot.
+
+A warning names every flag that changes. After an upgrade that stopped halfway, hosts with different Python versions or
+architectures must be rolled back one by one.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Takes a host out of its cluster, and removes Steersman from it. System packages stay installed."""
+"""Takes a host out of its cluster, and removes Steersman from it. System packages stay installed.
+
+The user's own files stay too, and IP forwarding stays on until the next reboot. Trash in kept volumes no longer
+expires. A drain leaves DaemonSets' pods, whose Services lose requests until the node is NotReady or deleted. The last
+control host is refused while other nodes exist.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,9 @@ of the primary sends no false "resolved".
 
 The primary's volume ties it to its node, and the standby excludes that node by name. A required pod anti-affinity would
 also bind the primary: if the standby took the node during a restart, the primary could never return.
+
+The standby takes about 60 MB of memory. If only the primary's pod has failed, it sends `SteersmanPrometheusDown` after
+3 minutes. For a Prometheus outside the cluster, it must reach the path /metrics.
 """
 
 from __future__ import annotations

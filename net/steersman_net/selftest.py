@@ -10,6 +10,8 @@ The paths to other nodes are tested with pings inside the tunnel, which the othe
 is doing. `steersman_net.paths` chooses the nodes, and decides when a failure counts.
 
 The pings do not notice a fault that affects only TCP or UDP, such as a network card's broken checksum offload.
+
+A node with a failed path stays Ready, and no pod is moved or taken out of a Service.
 """
 
 from __future__ import annotations

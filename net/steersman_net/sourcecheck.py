@@ -2,6 +2,8 @@
 
 Only the bridge knows which link a packet came from, so these are elements of the table in `steersman_net.kernel.guards`.
 An ordinary packet costs one hash lookup. A link without elements is not checked, such as that of the self-test.
+
+A node whose kernel cannot check reports `SourcesNotChecked`.
 """
 
 from __future__ import annotations

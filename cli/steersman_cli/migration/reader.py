@@ -2,6 +2,8 @@
 
 `kubectl exec` can lose the end of a command's output and still report success. The pod therefore appends the archive's
 checksum, and does not exit until the client has received it.
+
+The pod's image needs bash, and the GNU versions of tar, find and coreutils.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""The two IP families, as a parameter for rules that apply to both. Pure."""
+"""The two IP families, as a parameter for rules that apply to both. Pure.
+
+The hosts of a dual-stack cluster talk to each other over IPv4. Ingresses and the mesh accept both families, and connect
+to pods over the Service's first. To reach a host port or a node port at `::1`, a client must use another source
+address.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,9 @@ NATs.
 
 Addresses show that there is NAT, but not which ports it forwards. So an `Obstacle` explains a path that has failed, and
 never decides that one is down.
+
+A cloud node counts as behind NAT too if it connects to a control host's public address. Its own address is then
+unreachable from other networks, and so are its `hostNetwork` pods and its kubelet API.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""The rules of kube-proxy's health check, by which external load balancers choose their nodes. Pure."""
+"""The rules of kube-proxy's health check, by which external load balancers choose their nodes. Pure.
+
+`/healthz` fails while the node is being deleted, has the taint `ToBeDeletedByClusterAutoscaler`, or has failed to
+update its Service rules for a minute. `/livez` fails only in the last case. A cordon changes neither. The port needs no
+authentication.
+"""
 
 from __future__ import annotations
 

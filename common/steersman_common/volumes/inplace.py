@@ -7,6 +7,8 @@ Backups and moves only read the directory. Whatever gives the claim other data, 
 PersistentVolume by a provisioned one. The claim cannot change its volume's name, so that name has the provisioner's form.
 Until the replacement, such a command works with a *stand-in*: a document that is never stored, and that describes the
 directory as if it were that provisioned volume.
+
+Deleting the claim, or uninstalling the host, leaves the directory as it is. It is then no longer backed up.
 """
 
 from __future__ import annotations

@@ -16,6 +16,8 @@ closed to other namespaces on the other, and their TCP listeners cannot take tha
 A wildcard rule keeps its paths on all hosts that it covers. A rule without a host owns no host, and gives way when a
 namespace names one. A Gateway with its own address conflicts with no other, but reservations apply to it. A Gateway's
 namespace does not conflict with the routes that the Gateway admits.
+
+A refused claim is served as soon as the conflict ends. An alert fires only if a whole Ingress is refused.
 """
 
 from __future__ import annotations

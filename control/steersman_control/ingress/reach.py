@@ -8,6 +8,8 @@ Services, and for those that a ReferenceGrant opens. An ExternalName Service or 
   namespace's egress policies are sent along, as address blocks.
 
 A team chooses its pods' labels, so a namespace may reach whatever a pod with any labels may reach.
+
+Requests for a refused backend fail with 503 or 500.
 """
 
 from __future__ import annotations

@@ -5,6 +5,9 @@ is judged at the addresses in the object's status, because those are published. 
 
 An Ingress lists the port with an error in its status, and a listener is not `Programmed`. Both end with the conflict,
 and their readers need no access to the Service. Neither names the Service. An event does, but only within its namespace.
+
+A Service whose `externalIPs` name the nodes takes a port too. A `hostPort` or a program on a node causes no event, and
+only `steer why` finds those.
 """
 
 from __future__ import annotations

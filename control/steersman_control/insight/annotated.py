@@ -7,6 +7,8 @@ that, so the control plane adds labels that monitoring/prometheus/prometheus.yml
 The pod's own target wins, and carries the name of the Service. Among Services, an ordinary one comes before a headless
 one, and then the oldest. A series whose labels change is counted twice while both versions are in a rate's window. So
 the choice stays the same while a pod enters and leaves the Endpoints of its Services.
+
+A pod can redirect a scrape only to another of its own paths.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""`steer-control pki`, which creates and changes the cluster's certificates and keys on a control host."""
+"""`steer-control pki`, which creates and changes the cluster's certificates and keys on a control host.
+
+With another cluster domain, a certificate that is issued by hand needs the API Service's full name as an `--address`.
+"""
 
 from __future__ import annotations
 

@@ -9,6 +9,9 @@ from another version, or depended on data outside the log, such as pod metrics o
 
 The name of a ReplicaSet or a ControllerRevision ends in the hash of its template, which the report's markers change.
 Such a creation is therefore compared by its template.
+
+A replay needs Linux and the full installation. Writes that depended on metrics, webhooks, CSI drivers or a replaced
+value may differ.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Only the first host of an upgrade can be stopped, because a half-upgraded cluster is worse than either release. Each
 host is upgraded by a process of its own, often started by the old release, so the decision is recorded in the cluster.
+
+Without `--ssh`, the hosts that a check cannot reach do not make it incomplete, and only control hosts run the checks.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Before a fault begins, a systemd timer is set on the host to undo it. The host therefore recovers even if the drill is
 killed or can no longer reach the host.
+
+Processes are killed, but no machine is switched off. The drill `clock-jump` needs libfaketime.
 """
 
 from __future__ import annotations

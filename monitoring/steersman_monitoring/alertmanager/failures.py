@@ -7,6 +7,9 @@ Before 0.27, or without its flag, Alertmanager counts by kind of integration onl
 series, and fail together as far as the rules can tell. That errs towards stopping the heartbeat.
 
 In that count by kind, the heartbeat is a webhook, and ntfy counts as Discord.
+
+Alertmanager repeats a message that is refused or throttled. About 3 minutes after the first failure,
+`SteersmanReceiverFailing` goes to every receiver in use, unless a user's route names that alert.
 """
 
 from __future__ import annotations

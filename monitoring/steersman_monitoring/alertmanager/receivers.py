@@ -1,4 +1,8 @@
-"""Turns the URLs of `--notify` and `--heartbeat-url` into Alertmanager's integrations."""
+"""Turns the URLs of `--notify` and `--heartbeat-url` into Alertmanager's integrations.
+
+The URL's host selects the service, unless the URL starts with `slack+`, `discord+`, `teams+`, `telegram+`, `ntfy+` or
+`webhook+`. Teams and Telegram's topics need Alertmanager 0.28.
+"""
 
 from __future__ import annotations
 

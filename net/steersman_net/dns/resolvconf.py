@@ -1,4 +1,7 @@
-"""The host's resolver configuration, resolv.conf(5). It is read whenever it is needed: DHCP and VPNs rewrite it."""
+"""The host's resolver configuration, resolv.conf(5). It is read whenever it is needed: DHCP and VPNs rewrite it.
+
+A pod with `dnsPolicy: Default` gets a copy, with the cluster's DNS in place of loopback nameservers.
+"""
 
 from __future__ import annotations
 

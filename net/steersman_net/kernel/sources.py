@@ -3,6 +3,10 @@
 There are two ways in. One is a plain route to the pod or Service range, which no node needs, because nodes use the tunnel.
 The other is the tunnel's UDP port. The first is checked before destination NAT, so node ports, host ports, load balancers
 and replies to masqueraded connections are not affected: at that point, they still have an address of the host.
+
+If a router changes the source addresses of nodes, the translated addresses must be allowed too. `0.0.0.0/0,::/0` allows
+every host. NetworkPolicies still apply, and removing a range closes no open connection. `nft list chain ip steersman
+outsiders` counts the dropped packets.
 """
 
 from __future__ import annotations

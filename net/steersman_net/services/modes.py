@@ -7,6 +7,11 @@
 
 In every mode, our nftables table holds the other rules for Services: masquerading, refusals, host ports.
 Only the mode nftables supports IPv6.
+
+With nftables, the cost of a connection does not grow with the number of Services, whereas iptables evaluates its rules
+in sequence. With iptables, the host's firewall must also admit the clients of `hostNetwork` pods' Services. ipvs needs
+the module `ip_vs` and the program `ipvsadm`, and falls back to nftables without them. userspace is slower, ends
+connections when the agent restarts, and ignores `Local` traffic policies and topology hints.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """The flags for the labels, taints, provider ID and external address with which the agent registers its Node.
 
 They are validated at start-up: the leader would refuse an invalid Node again and again, far from the flag that caused it.
+
+Removing `--node-labels` removes no label, and `--provider-id` applies only once.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ read that bypasses the page cache waits for a stalled device. Only a device that
 notice: a pod's checkpoint, or else the rare probe that writes.
 
 A probe that fails has not stalled. A full disk is the eviction manager's concern.
+
+A stall is reported after two minutes, or after up to seven on an idle node whose disk still serves reads.
 """
 
 from __future__ import annotations

@@ -5,6 +5,9 @@ once when the disk needs the space. They are copied after their pod has left the
 no deletion. The originals and the pod's checkpoint are deleted afterwards, so the next agent repeats an interrupted copy.
 
 Searches use an index in memory. Changes of the files take turns.
+
+The files are in `keptlogs` in the agent's data directory. Erasing them for a low disk records the event
+`KeptLogsErased`. Nothing is kept of a pod that printed nothing and did not fail, or that was evicted for disk space.
 """
 
 from __future__ import annotations

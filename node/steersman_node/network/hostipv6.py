@@ -1,4 +1,8 @@
-"""Finds the node's IPv6 address, and whether the host can run an IPv6 pod network."""
+"""Finds the node's IPv6 address, and whether the host can run an IPv6 pod network.
+
+`--node-ipv6 auto` prefers a public address, and follows a change of the provider's prefix. Ingresses list the address,
+unless they use one from a pool.
+"""
 
 from __future__ import annotations
 

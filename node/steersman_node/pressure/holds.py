@@ -15,6 +15,8 @@ A hold ends at a higher level than it began. It remembers how fast its writers w
 they are held, and would otherwise be released only to be held again.
 
 The first reason applies to bytes and to inodes separately, so amounts are in either unit.
+
+Expanding a held claim releases it, up to the size of the disk. Replicated claims are held like directories.
 """
 
 from __future__ import annotations

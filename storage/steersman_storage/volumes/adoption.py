@@ -6,6 +6,8 @@ touched either: the replaced copy becomes an orphan, whatever its reclaim policy
 The claims that pods use together are switched together. All of them are *held* from before the first switch until
 after the last, so no pod starts on a mix. The named claim is held first and released last, so its hold tells a repeated
 command that there is something to finish.
+
+A claim can also be switched if its data is missing, or if it is held after a snapshot or an external etcd was restored.
 """
 
 from __future__ import annotations

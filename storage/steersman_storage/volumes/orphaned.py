@@ -1,6 +1,10 @@
 """Adopting and deleting orphaned volumes.
 
 All of it works by writing PersistentVolumes, so it needs the permission to do that and appears in the audit log.
+
+Data becomes an orphan when an older snapshot is restored, a retained PersistentVolume is deleted, or a node returns
+whose claims were restored elsewhere. An adopted volume has the policy Retain. Adopting or deleting the copy ends its
+claim's condition `OtherCopyFound`.
 """
 
 from __future__ import annotations

@@ -12,6 +12,10 @@ back with the response (`forwarding_server`). The control plane's own requests (
 gRPC calls) are not logged.
 
 The annotations of admission can be missing from the event of a batch, or of a request above 256 KiB.
+
+Scheduled backups appear as the user `system:backup-schedule`, and the steps of `steer node recover` as
+`system:recovery`. `steer undo`, `why`, `whatif` and the history also log the objects that they access. The message of a
+failed write can quote a value, so for Secrets it is logged only with their bodies.
 """
 
 from __future__ import annotations

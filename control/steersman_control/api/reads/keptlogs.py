@@ -7,6 +7,10 @@ asked for the UID that the namespace has now, so nobody reads the logs of an ear
 `steer logs --previous` reads a deleted pod's log if no existing pod has restarted. A pod has failed if a container
 exited with an error by itself or was failing its readiness probe, or if its node evicted it. With more than 100 nodes,
 `steer why` reads kept logs only for deleted objects and failed Jobs.
+
+Workloads are matched by kind and name, so their logs outlive them. Whoever may create pods chooses their labels and
+owners, and so can add a pod to a workload's results. The audit log records both calls as reads of `pods/log`. kubectl
+still gets NotFound for a deleted pod.
 """
 
 from __future__ import annotations

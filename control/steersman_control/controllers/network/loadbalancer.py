@@ -16,6 +16,8 @@ Services with another `loadBalancerClass` are ignored. Without a pool, no addres
 serve the Services.
 
 This replaces Kubernetes' service controller. The rules for sharing addresses are MetalLB's.
+
+With externalTrafficPolicy Local, Services share an address only if they have the same selector.
 """
 
 from __future__ import annotations

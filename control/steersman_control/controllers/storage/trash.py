@@ -6,6 +6,8 @@ PersistentVolume, a TrashedVolume or both.
 
 No wall clock can expire a volume by itself, because it may be wrong for a whole boot. Leaders also count the period on
 their monotonic clocks, and save the count in the annotation `AGE`. Time during which the cluster is off does not count.
+
+A volume that `steer volume list` still shows after its time in `EXPIRES` can be restored.
 """
 
 from __future__ import annotations

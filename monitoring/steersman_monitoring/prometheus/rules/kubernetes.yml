@@ -1,4 +1,17 @@
-# Series that dashboards for Kubernetes expect, such as kubernetes-mixin's. docs/operating/public-dashboards.md lists the rest.
+# Series that dashboards for Kubernetes expect, such as kubernetes-mixin's.
+#
+# These panels of such dashboards have no data:
+# - OOM events, restarts, throttling, unscheduled pods and API errors, until there is a problem.
+# - Goroutines, PLEG, the kubelet's API requests, network programming, volume scheduling and deprecated resources,
+#   because Steersman has no such internals.
+# - Hosts' metrics (node_*) without node-exporter. Some also need kubernetes-mixin's node:* rules.
+# - CoreDNS. Steersman's dashboard Network shows its own DNS server.
+# These differ:
+# - The controller manager and the scheduler are part of the member, and the proxy is part of the agent. The rules below
+#   copy their series to the usual jobs, with the CPU and memory of the whole process. So select a job in queries on up,
+#   process_* and workqueue_*, or a process counts several times.
+# - API server panels show only REST requests. steersman_api_requests_total counts the gRPC calls of steer and the SDK.
+# - Containers' disk transfers are 0 if the kernel does not count them for cgroups, as with cgroup v1 on recent kernels.
 groups:
   - name: kubernetes-containers
     rules:

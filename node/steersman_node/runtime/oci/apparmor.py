@@ -5,6 +5,9 @@ signals of runc and crun on hosts with AppArmor 4, so that containers cannot be 
 
 The profile denies mounts, and writes to the host's settings in /proc and /sys. A container may signal and trace only
 processes with the same profile.
+
+A pod whose own profile is missing does not start. In an unconfined container, the host's profiles apply to programs
+with the same path, such as /usr/sbin/mysqld.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ Other containers get no label of their own, as under containerd's default config
 
 Parts that the options leave out default to `system_u:system_r:container_t`, with two categories that are derived from
 the pod's UID. The root file system and the pod's own volumes get `container_file_t` with the container's level.
+
+On a host without SELinux, the pod runs unlabelled, with the event `SELinuxDisabled`.
 """
 
 from __future__ import annotations

@@ -12,4 +12,8 @@ silence.py      decides what to report about a volume's node that does not answe
 receiver.py     keeps this node's copies up to date
 
 The data never passes through the control plane, and a round writes nothing to the store.
+
+A volume and its copy are sparse, so only `du` shows their space. Deleted files free most of it within a few minutes.
+While the copy's disk is full, the copy falls behind, and a failover to that node waits. A volume whose writes hang for
+a minute gets the condition `Stalled`. A move to the copy's node leaves the copy on the old node.
 """

@@ -14,6 +14,8 @@ in a directory. The other journals were declined:
 - `fast_commit` needs 3.0 flushes, but e2fsck 1.47.0 can lose synced files when it replays such a journal.
 - `data=writeback,journal_async_commit` needs 2.1, but files can hold stale data after a crash.
 - `data=journal,journal_async_commit` needs 4.0, and writes all data twice.
+Damage whose repair can discard files is left to the user, and the agent keeps trying to mount. A small image has no
+backup superblock, so the manual corrects its superblock's checksum with debugfs.
 """
 
 from __future__ import annotations

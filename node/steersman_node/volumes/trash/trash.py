@@ -11,6 +11,8 @@ To free space, the node asks the control plane to delete the TrashedVolume, so t
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
 
 On a disk with trash, a new reserved volume leaves twice as much free as the level at which the disk is about to be full.
+
+An early erasure records the event `TrashErasedEarly`. After `TrashNotErased`, the data is among the orphans.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 The tags of restic's snapshots have these facts. Backups of version 0.6.0 and older lack the tags for live copies, so
 they are opened, which takes about a second each. Those of 0.7.0 lack the tag for the lineage, so they are opened when
 that is needed.
+
+If a backup without these tags cannot be opened, its status is `Unknown`.
 """
 
 from __future__ import annotations

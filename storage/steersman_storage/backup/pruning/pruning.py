@@ -4,6 +4,9 @@ The existing data comes from each cluster's newest backup, and from the configur
 data may exist.
 
 Nothing is deleted if `restic check` fails, or if the newest complete backup or a claim's last copy cannot be read back.
+
+Pruning frees little space if the remaining backups have the same data. A deleted file stays in the repository while a
+backup needs other files of its layer.
 """
 
 from __future__ import annotations

@@ -12,6 +12,7 @@ namespaces, its sockets, and privileged mode.
 - TCP and UDP routes on another namespace's Gateway are detached. Endpoints with fixed addresses keep them.
 - A claim without saved data starts empty. If its volume NAME was created by hand, it waits for the volume NAME-copy.
 - A Compose project keeps its name.
+- The copy leaves the Compose networks that other projects share. References inside volumes and images do not change.
 """
 
 from __future__ import annotations

@@ -8,6 +8,8 @@ restic cannot check a list of pack files. So a new one is downloaded and compare
 that fails, `restic check` reads its turn and decides, because the file may be an unused leftover.
 
 If a restore or `steer backup verify` has found damage since the last run, the ledger was wrong, and everything is read.
+
+Other clusters' backups and users' own restic data are read too. A run that cannot store its backup verifies nothing.
 """
 
 from __future__ import annotations
