@@ -253,7 +253,7 @@ def _name_new_defaults(host: Host, backup: Backup) -> None:
         if namespace["metadata"]["name"] == "kube-system" and (missing := spelled_out(annotations_of(namespace))):
             names = ", ".join(sorted(key.partition("/")[2] for key in missing))
             host.warn(
-                f"the saved cluster lacked these defaults, which will apply: {names}. docs/operating/upgrade.md says "
+                f"the saved cluster lacked these defaults, which will apply: {names}. docs/operating/older-data.md says "
                 "how they can affect applications"
             )
 

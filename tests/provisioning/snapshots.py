@@ -18,7 +18,7 @@ def restore_snapshot(admin: Administrator, members: Sequence[Host], file: str) -
         admin.on(host, f"sudo systemctl stop steersman-control; sudo mv {DATA}/raft $(mktemp -d)")
     cluster = ",".join(f"{host.name}={host.at(7444)}" for host in members)
     names = {"FILE": file, "a=HOST:7444,b=HOST:7444,c=HOST:7444": cluster}
-    screen = admin.follow(members[0], runbook("restore-cluster.md", "Restore a snapshot"), names)
+    screen = admin.follow(members[0], runbook("recover-control-plane.md", "Restore a snapshot"), names)
     commands = re.findall(r"^steer-control .*", screen, re.MULTILINE)
     admin.on(members[0], f"sudo rm -rf /mnt/snapshot; sudo install -D -m 644 -t /mnt/snapshot {file}")
     for host, command in zip(members, commands, strict=True):

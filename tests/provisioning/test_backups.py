@@ -116,7 +116,7 @@ def test_a_namespace_is_copied_and_restored(admin: Administrator, shop: Shop, ho
 def test_a_mistake_is_undone(admin: Administrator, shop: Shop, host: Host) -> None:
     shop.steer("delete service db -n shop")
     (revision,) = re.findall(r"^\d+", shop.steer("history --limit 1"), re.MULTILINE)
-    screen = admin.follow(host, runbook("recover.md", "Undo a mistake"), {"812": revision})
+    screen = admin.follow(host, runbook("restore.md", "Undo a mistake"), {"812": revision})
     assert re.search(rf"^{revision} .*service", screen, re.MULTILINE | re.IGNORECASE)
     shop.await_rows("orders")
 
@@ -130,7 +130,7 @@ def test_a_backup_is_complete_once_a_host_path_is_excluded(admin: Administrator,
     shop.steer("backup create", code=1)
 
     admin.follow(host, runbook("backup.md", "What a backup does not contain"))
-    admin.follow(host, runbook("incremental-backups.md", "Incremental backups"))
+    admin.follow(host, runbook("backup.md", "Create a backup", 2))
     assert list(statuses(shop).values())[-2:] == ["Partial", "Complete"]
 
 
@@ -140,9 +140,9 @@ def test_an_accepted_live_copy_is_restored(admin: Administrator, shop: Shop, hos
     shop.write("live")
     shop.steer("backup create", code=1)
     assert list(statuses(shop).values())[-1] == "Partial"
-    assert "hook" in admin.follow(host, runbook("live-copies.md", "A backup has live copies"))
+    assert "hook" in admin.follow(host, runbook("backup.md", "A backup has live copies"))
 
-    admin.follow(host, runbook("live-copies.md", "Accept live copies"), {"uploads": "data-db-0"})
+    admin.follow(host, runbook("backup.md", "A backup has live copies", 2), {"uploads": "data-db-0"})
     back_up(shop)
     restore_deleted_claim(shop)
     shop.await_rows("live")
@@ -170,11 +170,11 @@ def test_a_corrupt_repository_is_repaired(admin: Administrator, shop: Shop, host
     shop.steer("backup verify", code=1)
     admin.on(host, "unset RESTIC_PASSWORD_FILE RESTIC_REPOSITORY")
 
-    admin.follow(host, runbook("repair-backups.md", "Repair a backup repository"))
-    assert pack.name[:8] in admin.follow(host, runbook("repair-backups.md", "2. Remove corrupt files"), code=1)
+    admin.follow(host, runbook("restore.md", "Repair a backup repository"))
+    assert pack.name[:8] in admin.follow(host, runbook("restore.md", "2. Remove corrupt files"), code=1)
     admin.on(host, f"mv /mnt/backups/data/{pack.name[:2]}/{pack.name} .")
-    admin.follow(host, runbook("repair-backups.md", "3. Rebuild the index"))
-    admin.follow(host, runbook("repair-backups.md", "4. Make a backup"))
+    admin.follow(host, runbook("restore.md", "3. Rebuild the index"))
+    admin.follow(host, runbook("restore.md", "4. Make a backup"))
     for command in re.findall(r"`(restic .*?forget .*?)`", admin.on(host, f"steer backup verify {damaged} 2>&1 || :")):
         admin.on(host, command)
     shop.steer("backup verify")
@@ -188,12 +188,12 @@ def test_the_control_plane_starts_from_the_files_of_a_backup(admin: Administrato
     newer = shop.volume()
     shop.write("newer")
     shop.steer("delete service db -n shop")
-    admin.follow(host, runbook("restore-cluster.md", "Restore to a lab, with Ansible or by hand"))
+    admin.follow(host, runbook("recover-control-plane.md", "Restore to a lab, with Ansible or by hand"))
     admin.on(host, "for file in ca.key encryption-keys.json; do sudo cmp {restored,/etc/steersman}/pki/$file; done")
     restore_snapshot(admin, [host], "restored/state.snapshot")
 
     await_output(admin.site, host, "steer describe pod db-0 -n shop", f"in the orphaned volume {newer}")
-    admin.follow(host, runbook("recover-volumes.md", "Pods wait after a snapshot was restored"))
+    admin.follow(host, runbook("recover.md", "Pods wait after a snapshot was restored"))
     shop.await_rows("repaired")
 
 
@@ -213,12 +213,12 @@ def test_missing_data_is_restored_after_a_prune_or_given_up(admin: Administrator
     assert statuses(shop).keys() < before.keys()
 
     lose_data()
-    assert "Missing" in admin.follow(host, runbook("recover-volumes.md", "Recover a volume"))
-    admin.follow(host, runbook("recover-volumes.md", "A claim's data is missing"))
+    assert "Missing" in admin.follow(host, runbook("recover.md", "Recover a volume"))
+    admin.follow(host, runbook("recover.md", "A claim's data is missing"))
     shop.await_rows("repaired")
 
     lose_data()
-    admin.follow(host, runbook("recover-volumes.md", "A claim's data is missing", 2))
+    admin.follow(host, runbook("recover.md", "A claim's data is missing", 2))
     shop.await_rows("curl: (22) The requested URL returned error: 404")
 
 
@@ -227,7 +227,7 @@ def test_a_scheduled_backup_is_restored_from_s3(admin: Administrator, shop: Shop
     admin.site.on(host, SERVE_S3)
     await_output(admin.site, host, "curl -fsS https://s3.example.com/minio/health/cluster && echo serves", "serves")
     shop.write("scheduled")
-    admin.follow(host, runbook("scheduled-backups.md", "Scheduled backups"), {"…": S3_KEY})
+    admin.follow(host, runbook("backup.md", "Scheduled backups"), {"…": S3_KEY})
     assert statuses(shop), "the first repository's password is kept"
 
     shop.write("later")

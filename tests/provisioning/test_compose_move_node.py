@@ -47,7 +47,7 @@ def test_a_moved_project_is_recovered_on_another_node(site: Site, admin: Adminis
     data = moved.data()
 
     create_repository(site.lab.shared / "backups", "test")
-    admin.follow(control, runbook("scheduled-backups.md", "A directory on installed machines"))
+    admin.follow(control, runbook("backup.md", "A directory on installed machines"))
     await_output(site, control, "steer get nodes", "Ready")
     site.on(control, SCHEDULE)
     switch_off(site, server)

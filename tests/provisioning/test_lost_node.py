@@ -53,7 +53,7 @@ def test_a_directory_is_refused_until_the_unit_may_write_to_it(site: Site, admin
     control, _ = everywhere(site)
     assert "ReadWritePaths" in fails(site, control, SET)
 
-    admin.follow(control, runbook("scheduled-backups.md", "A directory on installed machines"))
+    admin.follow(control, runbook("backup.md", "A directory on installed machines"))
     await_output(site, control, "steer get nodes", "Ready")
     site.on(control, "mv /usr/bin/restic /usr/bin/restic.off")
     assert "apt install restic" in fails(site, control, SET)
@@ -66,7 +66,7 @@ def test_a_directory_is_refused_until_the_unit_may_write_to_it(site: Site, admin
 
 def test_a_dead_nodes_application_returns_with_the_backups_data(site: Site, admin: Administrator, shop: Shop) -> None:
     control, node = everywhere(site)
-    diagnosis = runbook("recover.md", "Recover from a failure")
+    diagnosis = runbook("recover.md", "Recover a lost node or disk")
     admin.follow(control, diagnosis)
     shop.write("newer")
     switch_off(site, node)
@@ -81,7 +81,7 @@ def test_the_claim_is_switched_to_the_returned_nodes_copy(site: Site, admin: Adm
     switch_on(site, node)
     await_output(site, control, "steer volume list", "Orphaned")
     names = {"pvc-3f2a": shop.volume(), "node-2": node.name}
-    admin.follow(control, runbook("recover-volumes.md", "Switch a claim to a returned node's copy"), names)
+    admin.follow(control, runbook("recover.md", "Switch a claim to a returned node's copy"), names)
     shop.await_rows("newer")
 
 
@@ -100,11 +100,11 @@ def test_a_node_joins_a_different_cluster_which_adopts_its_volume(site: Site, ad
     site.on(control, START_EMPTY_CLUSTER.format(member=f"{control.name}={control.at(7444)}"))
     await_output(site, node, AGENT_LOG, "belongs to a different cluster")
 
-    admin.follow(node, runbook("recover.md", "Agents refuse a different cluster"))
+    admin.follow(node, runbook("recover-control-plane.md", "Agents refuse a different cluster"))
     rejoin(admin)
     shop.steer("create namespace shop")
     names = {"pvc-3f2a": volume, "node-2": node.name}
-    admin.follow(control, runbook("recover-volumes.md", "Orphaned volumes"), names)
+    admin.follow(control, runbook("recover.md", "Orphaned volumes"), names)
     shop.apply(
         pod(
             "reader",

@@ -140,7 +140,7 @@ def test_the_first_member_is_replaced_as_the_manual_says(site: Site, admin: Admi
 def test_a_snapshot_brings_back_deleted_objects_and_keeps_the_volumes(site: Site, admin: Administrator) -> None:
     first = site.topology.controls[0]
     site.on(first, "steer create job report --image cases.test/app -- true")
-    admin.follow(first, runbook("restore-cluster.md", "Snapshots"), {"FILE": "saved.snapshot"})
+    admin.follow(first, runbook("recover-control-plane.md", "Snapshots"), {"FILE": "saved.snapshot"})
     site.on(first, "steer delete job report")
     restore_snapshot(admin, site.topology.controls, "saved.snapshot")
     await_output(site, first, "steer cluster members -o json", '"well": 3')
@@ -156,7 +156,7 @@ def test_a_restore_at_a_new_address_keeps_the_surviving_node_and_its_newer_data(
     containers = site.on(node, CONTAINERS)
     switch_off(site, *controls)
     assert "pass --yes" in fails(site, spare, RESTORE)
-    restore = runbook("restore-cluster.md", "Restore on machines")
+    restore = runbook("recover-control-plane.md", "Restore a whole cluster")
     assert "the restore is incomplete" in admin.follow(spare, restore, code=1)
     errors = fails(site, spare, f"{RESTORE} --delete-missing-nodes -o json >/opt/result")
     assert f"node {node.name} was not deleted" in errors

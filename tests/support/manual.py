@@ -44,17 +44,11 @@ FIRST_HOUR = (
 )  # `newcomer.py` follows these pages in one go, the others are tested alone
 RUNBOOKS = (
     "backup.md",
-    "incremental-backups.md",
-    "live-copies.md",
     "move-from-compose.md",
     "reboots.md",
     "recover.md",
     "recover-control-plane.md",
-    "recover-volumes.md",
-    "repair-backups.md",
     "restore.md",
-    "restore-cluster.md",
-    "scheduled-backups.md",
 )
 RULES = ("expect", "until", "fails", "keeps running", "not run", "file")
 BLOCK = re.compile(

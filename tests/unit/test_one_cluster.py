@@ -10,7 +10,7 @@ from tests.check.machine import source_files
 from tests.support.releases import RELEASES, ROOT
 
 PAGES = sorted(source_files("README.md", "SECURITY.md", "CONTRIBUTING.md", "ansible/*.md", "docs/*.md", "sdk/*.md"))
-ABOUT_VERSIONS = ("docs/operating/upgrade.md", "docs/operating/roll-back.md", "docs/operating/older-data.md")
+ABOUT_VERSIONS = ("docs/operating/upgrade.md", "docs/operating/older-data.md")
 # A measured figure names the version that was measured.
 MEASURED = re.compile(r"release candidate of|\| This version \|")
 OLD_VERSION = re.compile(rf"(?<![\w.])v?({'|'.join(map(re.escape, RELEASES))})(?!\.?\w)")

@@ -46,7 +46,7 @@ USE_POOL: Final = (
 )
 USE_DNS: Final = "DNS is built in, and reads only the ConfigMap kube-system/coredns-custom (docs/guides/dns.md)"
 USE_PROXIES: Final = "the built-in proxies have the Service ingress.kube-system"
-USE_NETWORK: Final = "the pod network is built in (docs/operating/network.md)"
+USE_NETWORK: Final = "the pod network is built in (docs/operating/pod-networking.md)"
 USE_CLASS: Final = "use a StorageClass with the provisioner steersman.io/local (docs/operating/storage.md)"
 USE_SETTINGS: Final = (
     "the built-in proxies read the ConfigMap kube-system/ingress-settings (docs/reference/ingress-nginx.md)"

@@ -18,7 +18,7 @@ SIZE_EXCEEDED: Final = "SizeExceeded"  # the claim has outgrown its size, and it
 IMAGE_PAUSED: Final = "ImagePaused"  # the volume is a sparse ext4 image, and its disk is nearly full
 WAITING_REASONS: Final = {SIZE_EXCEEDED: "VolumeSizeExceeded", IMAGE_PAUSED: "DiskFull"}  # of the claim's containers
 BYTES_PER_INODE: Final = 4096  # a claim's size allows as many files as a disk image of that size would
-MANUAL: Final = "docs/operating/recover-volumes.md"
+MANUAL: Final = "docs/operating/storage.md#the-nodes-disk-is-full"
 _NEEDED: Final = re.compile(r" needs (\d{1,15})Mi")
 _IMAGE_REMEDY: Final = "Its containers are paused until you free space on that disk"
 

@@ -47,7 +47,7 @@ def lost_log_message(name: str, data_dir: Path) -> str:
     return (
         f"{name} belongs to an existing cluster, but {data_dir} has no Raft log and no other member is known. It will "
         "not create a second, empty cluster. Mount the disk that has the data, join through another member, or "
-        "restore a backup with `steer cluster restore` (see docs/operating/restore-cluster.md)"
+        "restore a backup with `steer cluster restore` (see docs/operating/recover-control-plane.md)"
     )
 
 

@@ -54,7 +54,7 @@ CHECKS: Final[tuple[Check, ...]] = (
         settings.defaults,
         "Every cluster now has the defaults of a new one. This cluster lacks these, and the upgrade would turn them on",
         "a switch can break an application, so first read the forecast of 0.9.0, and correct the objects that it lists "
-        "(docs/operating/upgrade.md#adopt-the-defaults-of-090). Then run each switch's command. After kubelet-rules, "
+        "(docs/operating/older-data.md#adopt-the-defaults-of-090). Then run each switch's command. After kubelet-rules, "
         "restart your workloads",
         serves="0.9.0",
     ),

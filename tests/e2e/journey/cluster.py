@@ -91,7 +91,7 @@ class Cluster(Lab, ABC):
                 loopdevices.detach(image)
 
     def restore_state(self, snapshot: Path) -> None:
-        """Give the stopped members a snapshot, as operating/restore-cluster.md says."""
+        """Give the stopped members a snapshot, as operating/recover-control-plane.md says."""
         controls = self.topology.controls
         members = ",".join(f"{host.name}={host.at(RAFT_PORT)}" for host in controls)
         for host in controls:
@@ -210,7 +210,7 @@ class InstalledCluster(Cluster):
         for host in others:
             site.on(host, join(site, created["joinControl"]["token"], "--control", flags))
         for host in self.topology.controls:
-            site.on(host, runbook("scheduled-backups.md", "A directory on installed machines").text)
+            site.on(host, runbook("backup.md", "A directory on installed machines").text)
         home = self.topology.host_directory(first) / "home"
         files = [next(home.rglob(name)) for name in ("ca.crt", "admin.crt", "admin.key")]
         return config.ClusterConfig(self.topology.name, (), *files), int(site.on(first, "id -u steersman"))

@@ -16,7 +16,7 @@ from tests.e2e.journey.steps.data import erase_spare_copies, volumes
 HEALTHY_S: Final = 300 + 30  # a failed backup is repeated at the next scheduled time
 CRON_S: Final = 120 + 15
 RESOLVED_S: Final = 300 + 90  # the longest memory of an alert that is not about the past, and Alertmanager's interval
-CLEANUP_S: Final = 120  # operating/replicated-volumes.md: a released copy is listed within two minutes
+CLEANUP_S: Final = 120  # a released copy is listed within two minutes
 
 
 def read_rows(owner: Owner) -> None:

@@ -40,9 +40,11 @@ from tests.e2e.journey.record import (
     parts_of,
 )
 
-FAILOVER_S: Final = 15  # operating/recover.md: NotReady after 10 seconds, and replaced 5 seconds later
+FAILOVER_S: Final = 15  # reference/node-failure.md: NotReady after 10 seconds, and replaced 5 seconds later
 METRIC_S: Final = 30 + 15  # until an autoscaler acts: half a minute, from the first scrape that has a request
-BOOT_S: Final = 15 + 15  # operating/machines.md: pods with claims wait 15 seconds. The rest is for the agent's start
+BOOT_S: Final = (
+    15 + 15
+)  # reference/node-failure.md: pods with claims wait 15 seconds. The rest is for the agent's start
 SLACK_S: Final = 20  # on a machine that has a core for every process
 MAX_SLOWNESS: Final = 6
 SLOWNESS_PERIOD_S: Final = 90  # the slowness at a time is the mean of the samples within this distance

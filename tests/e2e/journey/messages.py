@@ -23,7 +23,7 @@ MESSAGE_WITHIN_S: Final = {
     Kind.SILENT: 90 + DELIVERY_S,
     Kind.NO_MEMBERS: 90 + DELIVERY_S,
     Kind.FULL: 120 + 35 + DELIVERY_S,  # its message waits 45 seconds
-    Kind.STALLED: 60 + 180 + DELIVERY_S,  # operating/replicated-volumes.md: the copy is behind
+    Kind.STALLED: 60 + 180 + DELIVERY_S,  # operating/storage.md#replicated-volumes: the copy is behind
     Kind.FAILED_JOB: 45 + DELIVERY_S,  # "at once": a scrape, and two evaluations
     Kind.BAD_RELEASE: 420 + DELIVERY_S,
 }

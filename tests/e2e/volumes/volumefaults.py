@@ -34,7 +34,7 @@ COUNT = (
     f"i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep {POLL_S / 2}; do i=$((i+1)); "
     "echo $i >>/data/rows && sync -d /data/rows && echo $i; done"
 )
-MOVE_S = 20.0  # promised in docs/operating/storage.md
+MOVE_S = 20.0  # promised in docs/reference/node-failure.md
 PODS = 6  # that are set up while the agent dies
 KILLS = 3
 

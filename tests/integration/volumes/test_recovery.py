@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import os
-import re
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -23,9 +22,11 @@ from steersman_node.volumes.records import provisioned
 from steersman_node.volumes.transfer import export
 from steersman_node.volumes.upkeep import health
 from tests.integration.volumes.conftest import MIB, Disk, fill, small_disk
+from tests.support.manual import blocks
 from tests.support.patience import wait_until
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/operating/repair-volumes.md"
+PAGE = "docs/operating/recover.md"
+MANUAL = f"{PAGE}#repair-a-damaged-volume"
 SUPERBLOCK_CHECKSUM = 2044
 ROWS = {f"{number}/row": str(number) for number in range(40)}
 
@@ -243,11 +244,10 @@ def test_the_manual_repairs_an_image_that_e2fsck_has_damaged_on_a_full_disk(disk
     with crashed.image.open("r+b") as file:  # whether it does so depends on the order of its writes
         os.pwrite(file.fileno(), bytes(4), SUPERBLOCK_CHECKSUM)
 
-    with pytest.raises(OSError, match=rf"{crashed.image} .*docs/operating/{MANUAL.name}"):
+    with pytest.raises(OSError, match=rf"{crashed.image} .*{MANUAL}"):
         disk.plugin.set_up(crashed.use)
     original = crashed.image.stat()
-    blocks = re.findall(r"^ +```\n(.*?)^ +```\n", MANUAL.read_text(), re.DOTALL | re.MULTILINE)
-    steps = [block for block in blocks if "$image.copy" in block]
+    steps = [block.text for block in blocks(PAGE) if block.heading == "Repair a damaged volume"]
     subprocess.run(["sh", "-c", "".join(steps)], env={**os.environ, "image": str(crashed.image)}, check=True)
 
     place = disk.plugin.set_up(crashed.use)
@@ -262,5 +262,5 @@ def test_damage_in_a_cleanly_unmounted_image_names_the_image_and_the_manual(disk
     with crashed.image.open("r+b") as file:
         os.pwrite(file.fileno(), bytes(4), SUPERBLOCK_CHECKSUM)
 
-    with pytest.raises(OSError, match=rf"{crashed.image} is damaged.*docs/operating/{MANUAL.name}"):
+    with pytest.raises(OSError, match=rf"{crashed.image} is damaged.*{MANUAL}"):
         disk.plugin.set_up(crashed.use)

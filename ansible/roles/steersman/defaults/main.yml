@@ -40,7 +40,7 @@ steersman_load_balancer_addresses: ""
 # traefik and servicelb. `steer cluster components` changes this later.
 steersman_disable: []
 
-# ipv4, dual or ipv6. With ipv6, every steersman_address is IPv6. See docs/operating/ipv6.md.
+# ipv4, dual or ipv6. With ipv6, every steersman_address is IPv6. See docs/operating/pod-networking.md#ipv6.
 steersman_ip_family: ipv4
 
 # The cluster's security defaults: default or hardened (docs/operating/hardening.md).

@@ -386,8 +386,8 @@ def restore(
             needs_older = manifest.failed or _live_copies(manifest)
             click.echo(
                 "Next steps:\n"
-                "1. Start a control plane from these files. For machines, see docs/operating/restore-cluster.md. For a lab, add\n"
-                "   the old lab's --name, --control and --nodes to this command:\n"
+                "1. Start a control plane from these files. For machines, see docs/operating/recover-control-plane.md.\n"
+                "   For a lab, add the old lab's --name, --control and --nodes to this command:\n"
                 f"     steer lab up --restore {shlex.quote(str(control_plane))}\n"
                 "2. Delete the nodes that will not come back: steer delete node NAME\n"
                 f"3. Restore the images and volumes: "

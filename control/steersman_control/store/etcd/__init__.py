@@ -15,7 +15,6 @@ How the parts fit:
 etcd has no indexes, filtered watches or causes, and its values do not contain their revision. So each member keeps a
 mirror, and uses as much memory as with the embedded store. Transactions are not batched: several would get the same
 revision, and one failed comparison would fail them all.
-docs/internals/decisions/013-etcd-backend.md gives the reasons.
 
 Members use renewed certificate files without a restart. `steer lab up --store etcd` starts a lab with this store.
 """

@@ -14,6 +14,7 @@ in a directory. The other journals were declined:
 - `fast_commit` needs 3.0 flushes, but e2fsck 1.47.0 can lose synced files when it replays such a journal.
 - `data=writeback,journal_async_commit` needs 2.1, but files can hold stale data after a crash.
 - `data=journal,journal_async_commit` needs 4.0, and writes all data twice.
+
 Damage whose repair can discard files is left to the user, and the agent keeps trying to mount. A small image has no
 backup superblock, so the manual corrects its superblock's checksum with debugfs.
 """
@@ -45,7 +46,7 @@ LOST_AND_FOUND: Final = "lost+found"  # databases treat a non-empty directory as
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))
 DAMAGE_ERRORS: Final = (errno.EBADMSG, errno.EUCLEAN)  # ext4's errors for a wrong checksum and for a corrupt structure
 E2FSCK_CONFIG: Final = Path(__file__).with_name("e2fsck.conf")
-MANUAL: Final = "docs/operating/repair-volumes.md"
+MANUAL: Final = "docs/operating/recover.md#repair-a-damaged-volume"
 
 
 class Ext4Image(FileSystemImage):

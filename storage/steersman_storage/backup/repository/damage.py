@@ -28,7 +28,7 @@ UNINDEXED_PACKS: Final = b"additional files were found in the repo"
 BROKEN_TREE: Final = re.compile(r"error for tree ([0-9a-f]{8})")
 CORRUPT_INDEX: Final = re.compile(r"<index/[0-9a-f]{8,64}>\)?: invalid data returned")
 PRUNE_REFUSED: Final = "Data seems to be missing"
-MANUAL: Final = "docs/operating/repair-backups.md"
+MANUAL: Final = "docs/operating/restore.md#repair-a-backup-repository"
 SHORT_ID: Final = 8  # the length to which restic abbreviates IDs
 
 

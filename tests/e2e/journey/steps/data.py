@@ -19,7 +19,7 @@ from tests.e2e.journey.record import LEDGER, MONITORING, NOTES, Application, Kin
 from tests.e2e.journey.steps.faults import expect_back, switched_off
 
 STOP_S: Final = 10
-COPY_S: Final = 60  # operating/replicated-volumes.md: an older failover copy is behind
+COPY_S: Final = 60  # operating/storage.md#replicated-volumes: an older failover copy is behind
 SEARCH_S: Final = 30  # until a node that has returned lists its orphans
 
 

@@ -19,7 +19,7 @@ from tests.e2e.journey.steps import data
 from tests.e2e.journey.steps.faults import expect_back
 
 RECOVERIES: Final = 4
-SEARCH_S: Final = 60  # operating/recover-volumes.md: until the nodes have been searched after a restore
+SEARCH_S: Final = 60  # operating/recover.md: until the nodes have been searched after a restore
 
 
 def _fail_over(owner: Owner) -> None:

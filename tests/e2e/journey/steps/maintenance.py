@@ -1,4 +1,4 @@
-"""Planned work on a node, as operating/machines.md describes it."""
+"""Planned work on a node, as operating/machines.md and reboots.md describe it."""
 
 from __future__ import annotations
 
