@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.targets import ROOT
+from bench.targets import ROOT, main_module
 
 
 class Timers(NamedTuple):
@@ -19,12 +19,12 @@ class Timers(NamedTuple):
         return python, "-P", str(ROOT / "bench/slowtimers.py"), str(self.slowdown), str(self.long_s), module
 
 
-def server_command(checkout: Path, module: str, timers: Timers, dumps: Path) -> tuple[str, ...]:
-    """Return the command line of a checkout's server. Counting is off at first."""
+def server_command(checkout: Path, directory: str, timers: Timers, dumps: Path) -> tuple[str, ...]:
+    """Return the command line of the server in a checkout's directory. Counting is off at first."""
     return (
         *("env", "PYTHONHASHSEED=0"),
         *("valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={dumps}/callgrind"),
-        *timers.command(module, str(checkout / ".venv/bin/python")),
+        *timers.command(main_module(checkout, directory), str(checkout / ".venv/bin/python")),
         "run",
     )
 

@@ -144,7 +144,7 @@ def _measure_member(checkout: Path, names: Sequence[str], rounds: int) -> Iterat
     """Yield each row's name, with the instructions of one operation in each round."""
     with tempfile.TemporaryDirectory(prefix="steersman-callgrind-") as directory:
         command = (
-            *callgrind.server_command(checkout, "steersman_control.main", TIMERS, Path(directory)),
+            *callgrind.server_command(checkout, "control", TIMERS, Path(directory)),
             "--node-lease=1h",
         )
         with running_target(checkout, command) as target, ExitStack() as setups:

@@ -33,7 +33,7 @@ REPLICAS: Final = 10
 TIMERS: Final = callgrind.Timers(slowdown=10, long_s=1.5)  # an agent collects Events for a second
 SETTLE_S: Final = 20.0
 IDLE_S: Final = 20.0  # two periods of the slowest timers that fire
-MODULES: Final = {"agent": "steersman_node.main", "member": "steersman_control.main"}
+SOURCE_DIRECTORIES: Final = {"agent": "node", "member": "control"}
 DEPLOYMENTS: Final = "/apis/apps/v1/namespaces/default/deployments"
 EVENTS: Final = "/api/v1/namespaces/default/events"
 
@@ -44,7 +44,7 @@ class _CountedCluster(Steersman):
     def __init__(self, host: Host, checkout: Path) -> None:
         super().__init__(host)
         self._checkout = checkout
-        self._idle_per_s = dict.fromkeys(MODULES, 0.0)
+        self._idle_per_s = dict.fromkeys(SOURCE_DIRECTORIES, 0.0)
 
     def agent_command(self) -> list[str]:
         return self._command("agent")
@@ -55,11 +55,11 @@ class _CountedCluster(Steersman):
     def _command(self, server: str) -> list[str]:
         directory = self.host.directory / server  # for the dumps, and the pipes by which vgdb finds the server
         directory.mkdir()
-        command = callgrind.server_command(self._checkout, MODULES[server], TIMERS, directory)
+        command = callgrind.server_command(self._checkout, SOURCE_DIRECTORIES[server], TIMERS, directory)
         return ["env", f"TMPDIR={directory}", *command]
 
     def _tell_callgrind(self, *command: str) -> None:
-        for server in MODULES:
+        for server in SOURCE_DIRECTORIES:
             self.host.run("env", f"TMPDIR={self.host.directory / server}", "vgdb", *command)
 
     def start_counting(self) -> None:
@@ -72,7 +72,7 @@ class _CountedCluster(Steersman):
 
     def _totals(self) -> dict[str, int]:
         self._tell_callgrind("dump")
-        return {server: callgrind.take_total(self.host.directory / server) for server in MODULES}
+        return {server: callgrind.take_total(self.host.directory / server) for server in SOURCE_DIRECTORIES}
 
     async def count(self, request: bytes, status: int, watch: str, text: str, times: int) -> dict[str, float]:
         """Send a request, wait until a watch has shown a text so many times, and return the instructions for one pod."""

@@ -63,12 +63,18 @@ def build_client_go() -> None:
     subprocess.run(["go", "build", "-o", str(CLIENT), "."], cwd=ROOT / "bench/clientgo", check=True)
 
 
+def main_module(checkout: Path, directory: str) -> str:
+    """Return the module that starts the server of a checkout's directory. Up to 0.9.0, that was the package itself."""
+    package = f"steersman_{directory}"
+    return f"{directory if (checkout / directory / 'main.py').exists() else package}.main"
+
+
 @contextmanager
 def _running_member(checkout: Path, pki: Path, command: Sequence[str]) -> Iterator[Processes]:
     port = apiserver.free_port()
     grpc_port = apiserver.free_port()
     with apiserver.running(
-        *(command or (str(checkout / ".venv/bin/python"), "-m", "steersman_control.main", "run")),
+        *(command or (str(checkout / ".venv/bin/python"), "-m", main_module(checkout, "control"), "run")),
         "--name=apiserver",
         f"--data-dir={pki}/data",
         f"--pki-dir={pki}",
