@@ -11,6 +11,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import IO, Final
 
+if __name__ == "__main__":
+    gc.disable()  # the process is short-lived, and its memory is limited; collections would slow the imports too
+
 import msgspec
 
 from steersman.clock import ManualClock
@@ -51,7 +54,6 @@ def main() -> None:
     """Serve one caller over standard input and output."""
     logging.basicConfig(level=logging.ERROR, format="simulation: %(name)s: %(message)s")
     source, answers = sys.stdin.buffer, sys.stdout.buffer
-    gc.disable()  # the process is short-lived, and its memory is limited
     with suppress(EOFError, BrokenPipeError):
         start = msgspec.json.decode(read_frame(source), type=Start)
         _limit(start)
