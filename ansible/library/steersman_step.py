@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import json
 import os
 
@@ -33,7 +34,7 @@ changes:
   returned: always
 """
 # Imported objects live until exit. Scanning them for garbage would take a quarter of a short step's time.
-PROGRAM = "import gc; gc.disable(); from steersman_installer.steps import main; gc.freeze(); gc.enable(); main()"
+PROGRAM = "import gc; gc.disable(); {}; gc.freeze(); gc.enable(); main()"
 
 
 def main() -> None:
@@ -55,7 +56,10 @@ def main() -> None:
     directory = f"{home}/releases/{release}" if release else f"{home}/current"
     if not os.path.exists(directory):
         module.fail_json(msg="Steersman is not installed on this host: run site.yml first")
-    command = [f"{directory}/bin/python3", "-I", "-c", PROGRAM]
+    statement = "from steersman_installer.steps import main"
+    if not glob.glob(f"{glob.escape(directory)}/lib/*/site-packages/steersman_installer"):
+        statement = "from steersman_servers import installer_step as main"  # Serves 0.9.0: a host has its release
+    command = [f"{directory}/bin/python3", "-I", "-c", PROGRAM.format(statement)]
     code, output, errors = module.run_command(command, data=json.dumps(request), expand_user_and_vars=False)
     if code != 0:
         module.fail_json(msg=f"the installer failed: {errors[-2000:]}")

@@ -14,6 +14,7 @@ The systemd units are the only record of a host's configuration: later runs read
     member.py, agent.py, units.py         the two servers
     founding.py                           whether a member creates a cluster or joins one
     release.py, packing.py                releases on a host, and release archives
+    formerlayout.py                       what the previous release's installers need in a release
     interpreter.py                        the Python of a release
 
 PYTEST_DONT_REWRITE: we ship a pytest plug-in, so pytest would warn if this is imported before it starts.

@@ -18,7 +18,7 @@ import sys
 import tarfile
 import tempfile
 import zipfile
-from importlib.metadata import Distribution, distribution
+from importlib.metadata import Distribution, EntryPoints, distribution
 from importlib.resources import files
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -29,6 +29,7 @@ from packaging.utils import canonicalize_name
 
 from steersman.version import VERSION
 from steersman_common import strictpath
+from steersman_installer import formerlayout
 from steersman_installer.host import CommandError, InstallError, run
 from steersman_installer.hostfacts import PYTHONS
 
@@ -37,19 +38,14 @@ LOCK_FILE: Final = Path(__file__).with_name("requirements.lock")
 COMPILED_FILE: Final = "COMPILED"  # present once the bytecode exists
 _DIRECTORIES: Final = ("cli", "common", "control", "installer", "lab", "monitoring", "net", "node", "storage")
 PACKAGES: Final = ("steersman", *(f"steersman_{name}" for name in _DIRECTORIES))
-PROGRAMS: Final = {
-    "steer": "from steersman_cli.__main__ import main",
-    "steer-control": "from steersman_control.main import main",
-    "steer-node": "from steersman_node.main import main",
-}
 # This script is both sh and Python. sh runs the second line, and Python reads the second and third lines as a string.
 LAUNCHER: Final = """#!/bin/sh
 '''exec' "$(dirname "$(readlink -f "$0")")/python3" "$0" "$@"
 ' '''
 import sys
-{}
+from {module} import {function}
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit({function}())
 """
 SCRIPTS: Final = "../../../bin/"  # from site-packages, as in a package's list of files
 ARCHITECTURES: Final = ("x86_64", "aarch64")
@@ -130,6 +126,15 @@ def _own_code() -> dict[str, Path]:
     return {name: Path(str(files(name))) for name in PACKAGES}
 
 
+def _source_files(package: Path) -> list[Path]:
+    """Return a package's files, except bytecode. In a checkout, the examples are behind a symbolic link."""
+    paths = []
+    for directory, _, names in os.walk(package, followlinks=True):
+        if Path(directory).name != "__pycache__":
+            paths += [Path(directory, name) for name in names]
+    return sorted(filter(strictpath.is_file, paths))
+
+
 def _installed_dependencies() -> list[Distribution]:
     """Return Steersman's direct and indirect dependencies in the running installation."""
     packages: dict[str, Distribution] = {}
@@ -146,10 +151,10 @@ def _installed_dependencies() -> list[Distribution]:
 def running_release() -> Release:
     """The release that `assemble` makes of the running installation."""
     digest = hashlib.sha256(f"{Platform.native()}".encode())
+    digest.update((distribution("steersman").read_text("entry_points.txt") or "").encode())
     for name, directory in _own_code().items():
-        for path in sorted(directory.rglob("*")):
-            if strictpath.is_file(path) and "__pycache__" not in path.parts:
-                digest.update(f"{name}/{path.relative_to(directory)}".encode() + path.read_bytes())
+        for path in _source_files(directory):
+            digest.update(f"{name}/{path.relative_to(directory)}".encode() + path.read_bytes())
     if sys.platform == "linux":
         for package in _installed_dependencies():
             digest.update(f"{package.name}=={package.version}".encode())
@@ -166,6 +171,8 @@ def assemble(directory: Path, release: Release) -> None:
     (metadata / "licenses").mkdir(parents=True)
     for name in ("METADATA", "WHEEL", "entry_points.txt", "licenses/LICENSE", "licenses/NOTICE"):
         (metadata / name).write_text(distribution("steersman").read_text(name) or "")
+    _write_launchers(directory, metadata)
+    formerlayout.add_to(site, LOCK_FILE)  # Serves 0.9.0
     if sys.platform == "linux" and release.platform == Platform.native():
         for package in _installed_dependencies():
             _copy_package(package, site)
@@ -179,11 +186,20 @@ def _create_environment(directory: Path, release: Release) -> Path:
     site.mkdir(parents=True)
     (directory / "bin").mkdir()
     link_python(directory, Path(f"/usr/bin/python{release.platform.python}"))
-    for program, statement in PROGRAMS.items():
-        (directory / "bin" / program).write_text(LAUNCHER.format(statement))
-        (directory / "bin" / program).chmod(0o755)
     (directory / VERSION_FILE).write_text(f"{release.version}\n{release.platform}\n{release.id}\n")
     return site
+
+
+def programs(package: Distribution) -> EntryPoints:
+    return package.entry_points.select(group="console_scripts")
+
+
+def _write_launchers(directory: Path, metadata: Path) -> None:
+    """Write a release's programs from its own entry points, which differ between versions."""
+    for program in programs(Distribution.at(metadata)):
+        launcher = directory / "bin" / program.name
+        launcher.write_text(LAUNCHER.format(module=program.module, function=program.attr))
+        launcher.chmod(0o755)
 
 
 def link_python(directory: Path, python: Path) -> None:
@@ -217,7 +233,7 @@ def _is_needed(name: str, source: Path | zipfile.Path) -> bool:
 def _download_dependencies(site: Path, target: Platform, lock_file: Path) -> None:
     """Add the locked packages to `site`. Their markers are evaluated here, because pip would do that for this machine."""
     tags = [f"manylinux_2_{minor}" for minor in GLIBC_MINORS] + ["manylinux2014"]
-    pip: list[str] = [sys.executable, "-m", "pip", "download", "--quiet", "--disable-pip-version-check", "--no-deps"]
+    pip: list[str] = [sys.executable, "-P", "-m", "pip", "download", "--quiet", "--disable-pip-version-check", "--no-deps"]
     pip += ["--only-binary=:all:", f"--python-version={target.python}"]
     pip += [f"--platform={tag}_{target.architecture}" for tag in tags]
     with tempfile.TemporaryDirectory(dir=site.parent) as wheels:
@@ -277,7 +293,10 @@ def convert(archive: Path, directory: Path, target: Platform) -> None:
             shutil.rmtree(bytecode)
         for path in list(source_site.glob("steersman*")):
             path.rename(site / path.name)
+    _write_launchers(directory, site / f"steersman-{source.version}.dist-info")
     lock_file = site / "steersman_installer" / LOCK_FILE.name
+    if formerlayout.is_used_by(directory):  # Serves 0.9.0: a rollback to its archive
+        lock_file = site / formerlayout.LOCK_FILE
     _download_dependencies(site, target, lock_file)
 
 
@@ -296,7 +315,7 @@ def build(output: Path, target: Platform, source: Path | None = None) -> Release
             running = running_release()
             assemble(directory, running if target == running.platform else running.for_platform(target))
         if target.python == Platform.native().python:
-            run(sys.executable, "-m", "compileall", "-qq", "-j", "0", directory / "lib", check=False)
+            run(sys.executable, "-P", "-m", "compileall", "-qq", "-j", "0", directory / "lib", check=False)
             (directory / COMPILED_FILE).touch()
         partial = output.with_name(f"{output.name}.{os.getpid()}.part")
         # Level 1 is a tenth larger, and takes a quarter of the time. GNU's format has no extended attributes.

@@ -10,21 +10,25 @@ from __future__ import annotations
 import shutil
 import sys
 from collections.abc import Callable
+from importlib.metadata import distribution
 from pathlib import Path
 from typing import Final
 
 from steersman_common import strictpath
-from steersman_installer import hostfacts, interpreter, packing, units
+from steersman_installer import formerlayout, hostfacts, interpreter, packing, units
 from steersman_installer.flags import Flags
 from steersman_installer.host import CommandError, Host, InstallError, run
 from steersman_installer.packing import Release
 
 PROGRAMS_DIRECTORY: Final = Path("/usr/local/bin")
-# Importing these compiles the parts of the libraries that are used. The member cannot write bytecode itself.
 COMPILED_WHOLE: Final = ("steersman*", "click", "rich")  # the servers import the other libraries of `steer`
+# Importing these compiles the parts of the libraries that are used. The member cannot write bytecode itself.
 SERVER_MODULES: Final = (
-    "steersman_control.main, steersman_control.member.member, steersman_control.simulation.process, "
-    "steersman_node.main, steersman_net.dns.process"
+    "steersman_control.main",
+    "steersman_control.member.member",
+    "steersman_control.simulation.process",
+    "steersman_node.main",
+    "steersman_net.dns.process",
 )
 
 
@@ -81,7 +85,9 @@ def compile_bytecode(directory: Path) -> None:
     """Compile what the servers and `steer` import, unless the release came compiled. Raises InstallError."""
     if not strictpath.exists(directory / packing.COMPILED_FILE):
         python = directory / "bin" / "python3"
-        run(python, "-I", "-c", f"import {SERVER_MODULES}")
+        # Serves 0.9.0: a rollback to its archive.
+        modules = formerlayout.SERVER_MODULES if formerlayout.is_used_by(directory) else SERVER_MODULES
+        run(python, "-I", "-c", f"import {', '.join(modules)}")
         # Users who run `steer` cannot write bytecode here.
         packages = [path for name in COMPILED_WHOLE for path in directory.glob(f"lib/*/site-packages/{name}/")]
         run(python, "-I", "-m", "compileall", "-qq", *packages, check=False)
@@ -125,10 +131,10 @@ def activate(host: Host, directory: Path, previous: Path | None = None) -> None:
         interpreter.save(host, kept.resolve())
     host.link(layout.current, directory, restart=[units.MEMBER, units.AGENT])
     host.directory(PROGRAMS_DIRECTORY)
-    for program in packing.PROGRAMS:
-        link = PROGRAMS_DIRECTORY / program
+    for program in packing.programs(distribution("steersman")):
+        link = PROGRAMS_DIRECTORY / program.name
         if link.is_symlink() or not strictpath.exists(link):  # a regular file is pip's, or the administrator's
-            host.link(link, layout.current / "bin" / program)
+            host.link(link, layout.current / "bin" / program.name)
 
 
 def remove_unused(host: Host) -> None:

@@ -41,25 +41,50 @@ def test_no_archive_is_built_from_other_versions(tmp_path, monkeypatch):
         packing.build(tmp_path / "release.tar.gz", Platform.native())
 
 
-def test_steer_starts_in_a_converted_archive(tmp_path, monkeypatch):
+def write_archive(source, files):
+    """Write an archive for this platform. `files` are those of its site-packages."""
+    metadata = {"steersman-0.4.0.dist-info/entry_points.txt": "[console_scripts]\nsteer = steersman_x:start\n"}
+    for name, text in (metadata | files).items():
+        path = Platform.native().site_packages(source) / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+    (source / "VERSION").write_text(f"0.4.0\n{Platform.native()}\nabc\n")
+    return Path(shutil.make_archive(source, "gztar", source))
+
+
+def test_a_converted_archive_starts_its_own_entry_points(tmp_path, monkeypatch):
     monkeypatch.setattr(packing, "_download_dependencies", lambda *_: None)
-    source, converted, target = tmp_path / "source", tmp_path / "converted", Platform("3.13", "aarch64")
-    directory = Platform.native().site_packages(source) / "steersman_cli"
-    directory.mkdir(parents=True)
-    (directory / "__main__.py").write_text("def main(): print('started')")
-    (Platform.native().site_packages(source) / "steersman_root.pth").touch()
-    (source / "VERSION").write_text(f"0.3.0\n{Platform.native()}\nabc\n")
-    packing.convert(Path(shutil.make_archive(source, "gztar", source)), converted, target)
+    converted, target = tmp_path / "converted", Platform("3.13", "aarch64")
+    files = {"steersman_x.py": "def start(): print('started')", "steersman_root.pth": ""}
+    packing.convert(write_archive(tmp_path / "source", files), converted, target)
     command = [sys.executable, "-S", converted / "bin" / "steer"]
     assert subprocess.check_output(command, env={"PYTHONPATH": target.site_packages(converted)}) == b"started\n"
     assert (target.site_packages(converted) / "steersman_root.pth").exists()
 
 
+# Serves 0.9.0: the second package.
+@pytest.mark.parametrize("package", ["steersman_installer", "steersman_servers/installer"])
+def test_a_converted_archive_gets_the_dependencies_of_its_own_lock_file(tmp_path, monkeypatch, package):
+    locked = []
+    monkeypatch.setattr(packing, "_download_dependencies", lambda _site, _target, file: locked.append(file.read_text()))
+    archive = write_archive(tmp_path / "source", {f"{package}/requirements.lock": "its own"})
+    packing.convert(archive, tmp_path / "converted", Platform("3.13", "aarch64"))
+    assert locked == ["its own"]
+
+
+def test_a_releases_id_depends_on_the_files_behind_a_link(tmp_path, monkeypatch):
+    for name in ("package", "examples"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "package/examples").symlink_to("../examples")
+    monkeypatch.setattr(packing, "_own_code", lambda: {"package": tmp_path / "package"})
+    before = packing.running_release()
+    (tmp_path / "examples/pod.yaml").touch()
+    assert packing.running_release() != before
+
+
 def test_a_release_is_not_unpacked_in_tmp_which_may_be_in_memory(tmp_path, monkeypatch):
     source, target = tmp_path / "source", Platform("3.13", "aarch64")
-    source.mkdir()
-    (source / "VERSION").write_text("0.4.0\npython3.11 x86_64\nabc\n")
-    archive = Path(shutil.make_archive(source, "gztar", source))
+    archive = write_archive(source, {})
     monkeypatch.setattr(packing, "run", lambda *_arguments, **_options: "")
     monkeypatch.setattr(packing, "_download_dependencies", lambda *_: None)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "unusable"))

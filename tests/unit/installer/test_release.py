@@ -52,7 +52,7 @@ def test_a_release_with_a_broken_module_is_refused(tmp_path):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
 
-    for module in release.SERVER_MODULES.split(", "):
+    for module in (*release.SERVER_MODULES, "steersman_installer.steps"):
         add(module)
     release.compile_bytecode(tmp_path)
     (tmp_path / packing.COMPILED_FILE).unlink()
