@@ -1,6 +1,6 @@
 """The contents of the three wheels: the full installation, the light one and the client.
 
-All three are the distribution `steersman` (ADR 017). `./check install` installs them, and starts a lab.
+All three are the distribution `steersman` (ADR 017). tests/installation installs them, and starts a lab.
 """
 
 from __future__ import annotations
