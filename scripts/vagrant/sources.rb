@@ -19,28 +19,46 @@ module Steersman
       Zlib::GzipWriter.open(archive, Zlib::BEST_SPEED) do |gzip|
         gzip.mtime = 1 # a constant, so that scripts/build-box can cache by the contents
         Gem::Package::TarWriter.new(gzip) do |tar|
-          files(root, ENTRIES | more).each do |path|
+          files(root, ENTRIES | more).each do |name, path|
             content = read(path)
             mode = content.start_with?("#!") ? 0o755 : 0o644
-            tar.add_file_simple(path.delete_prefix("#{root}/"), mode, content.bytesize) { |file| file.write(content) }
+            tar.add_file_simple(name, mode, content.bytesize) { |file| file.write(content) }
           end
         end
       end
     end
 
+    # The path of each file, by its name in the archive. A link to a directory becomes a copy of that directory.
     def self.files(root, entries)
-      Find.find(*entries.map { |entry| File.join(root, entry) }).select do |path|
-        Find.prune if File.basename(path).match?(SKIPPED)
-        File.file?(path)
+      find(*entries.map { |entry| File.join(root, entry) }).each_with_object({}) do |path, files|
+        name = path.delete_prefix("#{root}/")
+        target = link_target(path) || path
+        (target == path ? [path] : find(target)).each do |file|
+          files[name + file.delete_prefix(target)] = file if File.file?(file)
+        end
       end
+    end
+
+    def self.find(*paths)
+      Find.find(*paths).select do |path|
+        Find.prune if File.basename(path).match?(SKIPPED)
+        true
+      end
+    end
+
+    def self.link_target(path)
+      return File.expand_path(File.readlink(path), File.dirname(path)) if File.symlink?(path) && File.exist?(path)
+      return unless File.file?(path) && File.size(path) < 256
+
+      content = File.binread(path)
+      return unless content.match?(%r{\A[\w.-]+(/[\w.-]+)+\z})
+
+      target = File.expand_path(content.encode("UTF-8"), File.dirname(path))
+      target if File.exist?(target)
     end
 
     def self.read(path)
       content = File.binread(path)
-      if content.match?(%r{\A\.\./[\w./-]+\z})
-        target = File.expand_path(content.encode("UTF-8"), File.dirname(path))
-        return read(target) if File.file?(target)
-      end
       content.include?("\0") ? content : content.gsub("\r\n", "\n")
     end
   end

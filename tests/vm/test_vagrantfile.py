@@ -144,6 +144,7 @@ def test_a_windows_checkout_is_packed_like_any_other(tmp_path: Path) -> None:
     subprocess.run(["ruby", checkout / "scripts/vagrant/sources.rb", archive], check=True)
     with tarfile.open(archive) as tar:
         assert {Path(name).parent.name for name in tar.getnames()} >= set(PACKAGES)
+        assert "lab/steersman_lab/examples/guestbook/store.yaml" in tar.getnames()
         assert tar.getmember("scripts/build-release").mode == 0o755
         for entry in tar:
             file = tar.extractfile(entry)

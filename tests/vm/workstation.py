@@ -130,7 +130,7 @@ def windows_checkout(directory: Path) -> Path:
     listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     for name in subprocess.run(listing, cwd=ROOT, text=True, capture_output=True, check=True).stdout.split("\0"):
         source = ROOT / name
-        if source.is_file():
+        if source.is_file() or source.is_symlink():
             content = bytes(source.readlink()) if source.is_symlink() else source.read_bytes()
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
             (directory / name).write_bytes(content if b"\0" in content else content.replace(b"\n", b"\r\n"))
