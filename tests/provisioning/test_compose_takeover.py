@@ -15,7 +15,7 @@ from tests.e2e.compose.comparison import write_archive
 from tests.e2e.compose.exampleimages import EXAMPLE, stand_ins
 from tests.provisioning.commands import STEER, await_output, give
 from tests.provisioning.plays import Site
-from tests.provisioning.upgrades import ARCHIVE, released
+from tests.provisioning.upgrades.archives import ARCHIVE, released
 
 pytestmark = [pytest.mark.release, pytest.mark.needs("history", "postgresql"), pytest.mark.timeout(2400)]
 HOSTS = (1, 0)

@@ -25,7 +25,7 @@ from steersman_lab.balancer import enter_network
 from steersman_lab.images import File
 from steersman_lab.topology import Host
 from tests.provisioning.plays import RELEASE, build_release
-from tests.provisioning.upgrades import ARCHIVE, released
+from tests.provisioning.upgrades.archives import ARCHIVE, released
 from tests.vm import mirror
 from tests.vm.arm64 import disk
 from tests.vm.arm64.cluster import ARM, MixedCluster

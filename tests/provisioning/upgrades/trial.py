@@ -1,25 +1,19 @@
-"""Install the previous release on four bare hosts, upgrade it to this checkout under load, and roll it back.
+"""The steps that install a release on bare hosts, upgrade it to this checkout under load, and roll it back.
 
-A step fails if a request fails, a write is lost or a container restarts. Each release is built once from Git's history,
-with its own scripts, in build/released. To investigate a failure, keep the hosts and repeat single steps:
-
-    python -m tests.provisioning.upgrades ansible --keep
-    python -m tests.provisioning.upgrades ansible upgrade rollback
-    python -m tests.provisioning.upgrades ansible shell down
+A step fails if a request fails, a write is lost or a container restarts.
 """
 
 from __future__ import annotations
 
-import argparse
 import difflib
 import json
 import multiprocessing
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import time
+from collections.abc import Callable
 from functools import cached_property
 from pathlib import Path
 
@@ -30,20 +24,12 @@ from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_installer.system import NEEDRESTART_HOOK
 from steersman_installer.upgradecheck.report import STARTED
 from steersman_lab.balancer import enter_network
-from steersman_lab.topology import STATE_ROOT, Host
-from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site, build_release
-from tests.provisioning.upgrade_load import Applications
-from tests.support.releases import RELEASES, released_steer
+from steersman_lab.topology import Host
+from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site
+from tests.provisioning.upgrades.archives import ARCHIVE, released
+from tests.provisioning.upgrades.load import Applications
 
-OLDEST = "0.2.0"  # the first release that the previous release can upgrade
-ARCHIVE = RELEASE.relative_to(ROOT)
 STEER = ROOT / ".venv/bin/steer"
-# The steps of each trial.
-TRIALS = {
-    "steer": ("install", "fill", "refuse", "mix", "lead", "upgrade", "rollback", "refuse"),
-    "ansible": ("install", "fill", "refuse", "correct", "upgrade", "rollback"),
-    "chain": ("install", "fill", "bridge", "correct", "upgrade", "replace"),
-}
 SWITCH = "steersman.io/mountable-secrets"  # Serves 0.9.0: the check `defaults` refuses a cluster in which this is off
 CONFIGURATION = """
 GLOBIGNORE='/etc/needrestart/*/*'  # this file stays, because it also protects an older release's pods
@@ -58,48 +44,50 @@ done
 """
 
 
-def released(version: str) -> Path:
-    """Return a checkout of a released version, with its archive built."""
-    checkout = ROOT / "build/released" / RELEASES[version]
-    if not (checkout / ARCHIVE).exists():
-        shutil.rmtree(checkout, ignore_errors=True)
-        subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, checkout], check=True)
-        subprocess.run(["git", "-C", checkout, "checkout", "--quiet", checkout.name], check=True)
-        subprocess.run([checkout / "scripts/build-release"], check=True)
-    return checkout
-
-
 class Trial:
-    """Three members and two nodes. The first host is both. Each public method is a step."""
+    """A cluster whose first host is a member and a node. `installer` is "steer" or "ansible"."""
 
-    def __init__(self, kind: str) -> None:
-        self.kind = kind
-        self.version = OLDEST if kind == "chain" else PREVIOUS_RELEASE
-        self.checkout = released(self.version)
+    def __init__(self, site: Site, installer: str, version: str = PREVIOUS_RELEASE) -> None:
+        self.site = site
+        self.installer = installer
+        self.version = version
+        self.checkout = released(version)
         self.archive = self.checkout / ARCHIVE
-        # These are built now, because the steps run in a network without a package index.
-        self.previous = released(PREVIOUS_RELEASE)
-        self.upgrading_steer = released_steer(RELEASES[PREVIOUS_RELEASE]) if kind == "chain" else STEER
-        name = f"upgrade-{kind}"
-        self.site = site = Site(3, 1, STATE_ROOT / name / "home", name)
-        self.first, self.hosts = site.topology.controls[0], (*site.topology.controls, *site.topology.workers)
+        self.previous = released(PREVIOUS_RELEASE)  # built now, because the hosts' network has no package index
+        self.previous_steer = self.previous / ".venv/bin/steer"
+        self.first = site.topology.controls[0]
+        self.hosts = (*site.topology.controls, *site.topology.workers)
         self.nodes = (self.first, *site.topology.workers)
         self.ssh = shlex.join([*site.lab.ssh(self.first, "")[:-2], "root@{address}"])
         groups = site.inventory["all"]["children"]
         groups["nodes"]["hosts"] |= groups.pop("monitoring")["hosts"]
 
+    def run(self, *steps: Callable[[], None]) -> None:
+        """Run each step in a process of its own, so that all of gRPC's threads are in the hosts' network."""
+        for step in steps:
+            print(f"{time.strftime('%X')} {step.__name__}: {step.__doc__}", flush=True)
+            process = multiprocessing.get_context("spawn").Process(target=self._in_network, args=[step])
+            process.start()
+            try:
+                process.join()
+            finally:
+                process.kill()
+            assert process.exitcode == 0, f"the step {step.__name__} failed: see its output"
+
+    def _in_network(self, step: Callable[[], None]) -> None:
+        enter_network(self.site.topology.switch)
+        os.environ.update(no_grpc_proxy="0.0.0.0/0", no_proxy="*")
+        step()
+
     def install(self) -> None:
         """Install the released version."""
         site = self.site
-        self.down()
-        site.lab.up()
-        site.home.mkdir()
-        if self.kind == "steer":
+        if self.installer == "steer":
             self._init_and_join()
         else:
             site.must_play(str(self.checkout / "ansible/site.yml"), steersman_release=str(self.archive))
         (site.home / "configuration.json").write_text(json.dumps(self._configuration()))
-        self._expect_upgraded()
+        self.expect_upgraded()
 
     def _unpack(self, archive: Path, name: str, *hosts: Host) -> str:
         """Put an installation on hosts, and return the path of its steer."""
@@ -118,6 +106,9 @@ class Trial:
         config = (home / ".steersman/config.yaml").read_text()
         (site.secrets / "config.yaml").write_text(config.replace("/root/", f"{home}/"))
 
+    def set_switch(self, *, on: bool) -> None:
+        self._as_owner(f"steer annotate namespace kube-system --overwrite {SWITCH}={json.dumps(on)}")
+
     def fill(self) -> None:
         """Start the applications."""
         self._applications.create()
@@ -127,19 +118,19 @@ class Trial:
         playbook = self.previous / "ansible/upgrade.yml"
         with self._applications.undisturbed(cancels_calls=True):
             self.site.must_play(str(playbook), steersman_release=str(self.previous / ARCHIVE))
-        self._expect_upgraded(*self.hosts, to=PREVIOUS_RELEASE)
+        self.expect_upgraded(*self.hosts, to=PREVIOUS_RELEASE)
 
     def refuse(self) -> None:
         """A new or rolled-back cluster passes the checks. With a switch that is off, both installers refuse it."""
         assert self._errors() == []
-        self._as_owner(f"steer annotate namespace kube-system --overwrite {SWITCH}=false")
-        done = self._try_upgrade(str(RELEASE))
+        self.set_switch(on=False)
+        done = self.try_upgrade(str(RELEASE))
         assert (done.returncode, "--ignore-check=defaults" in done.stderr) == (1, True), done.stdout + done.stderr
-        if self.kind == "ansible":
+        if self.installer == "ansible":
             for playbook in ("upgrade.yml", "site.yml"):
                 played = self.site.play(playbook)
                 assert (played.code, "-e ignore_checks=defaults" in played.one_line) == (2, True), played.output[-6000:]
-        self._expect_upgraded()
+        self.expect_upgraded()
 
     def correct(self) -> None:
         """The commands that the checks print work as printed on the previous release, and correct every error."""
@@ -161,10 +152,10 @@ class Trial:
             upgrade = f"{self._unpack(RELEASE, 'new', self.first)} cluster upgrade"
             refusal = self.site.on(self.first, f"! {upgrade} 2>&1")
             assert "--ignore-check=defaults" in refusal, refusal
-            self._expect_upgraded()
+            self.expect_upgraded()
             self.site.on(self.first, f"{upgrade} --ignore-check=defaults")
             self._elect(self.hosts[1])
-        self._expect_upgraded(self.first)
+        self.expect_upgraded(self.first)
         settings = self._applications.client.get("namespaces", "kube-system")["metadata"]["annotations"]
         assert settings[SWITCH] == "true", "the old hosts behave differently from the new one"
 
@@ -177,28 +168,38 @@ class Trial:
         """Upgrade the remaining hosts, and let needrestart restart a slow agent."""
         self.site.on(self.nodes[-1], SLOW_START)
         with self._applications.undisturbed():
-            if self.kind == "ansible":
+            if self.installer == "ansible":
                 self.site.must_play("upgrade.yml")
-            else:  # in the chain, the previous release's steer hands over to the one in the archive
-                self._upgrade(str(RELEASE), steer=self.upgrading_steer)
-            self.site.on(self.nodes[-1], f"/etc/{NEEDRESTART_HOOK}")
+            else:
+                self.must_upgrade(str(RELEASE))
+            self.restart_like_needrestart()
         self.site.on(self.nodes[-1], f"rm {DROP_INS}/slow.conf")
+        self.expect_upgraded(*self.hosts)
+
+    def upgrade_with_previous_steer(self) -> None:
+        """The previous release's steer upgrades the hosts, each of which hands over to the archive's."""
+        with self._applications.undisturbed():
+            self.must_upgrade(str(RELEASE), steer=self.previous_steer)
+        self.expect_upgraded(*self.hosts)
+
+    def restart_like_needrestart(self) -> None:
+        """The hook must announce the agent's restart, and withdraw the announcement."""
+        assert self.site.on(self.nodes[-1], f"/etc/{NEEDRESTART_HOOK} 2>&1") == ""
         assert "agent-restarted-at" not in self.site.steer("get", "nodes", "-ojson")
-        self._expect_upgraded(*self.hosts)
 
     def rollback(self) -> None:
         """Change a flag, and roll all hosts back to their earlier release, flags and files."""
         with self._applications.undisturbed():
             self.site.on(self.first, "steer cluster init --node-flag=--pod-max-pids=5000")
-            if self.kind == "ansible":
+            if self.installer == "ansible":
                 self.site.must_play("upgrade.yml", steersman_release=str(self.archive))
             else:
-                self._upgrade("--rollback")
-        self._expect_upgraded()
+                self.must_upgrade("--rollback")
+        self.expect_upgraded()
         settings = self._applications.client.get("namespaces", "kube-system")["metadata"]["annotations"]
         assert not settings.get(STARTED, "").startswith(f"{VERSION} "), "the checks would not stop the next upgrade"
         before, after = json.loads((self.site.home / "configuration.json").read_text()), self._configuration()
-        if self.kind == "ansible":  # which applies the inventory, and restores no files
+        if self.installer == "ansible":  # which applies the inventory, and restores no files
             assert "--pod-max-pids" not in "".join(after)
         else:
             assert after == before, "\n".join(difflib.unified_diff(before, after))
@@ -207,29 +208,21 @@ class Trial:
         """Delete and replace the pods, which the oldest release has started."""
         self._applications.replace_pods()
 
-    def shell(self) -> None:
-        """Open a shell on the first host."""
-        subprocess.run(self.site.lab.ssh(self.first, "")[:-1], check=False)
-
-    def down(self) -> None:
-        """Delete the hosts."""
-        self.site.lab.down()
-
     @cached_property
     def _applications(self) -> Applications:
         return Applications(self.site, Client.connect(path=self.site.secrets / "config.yaml"), self.nodes)
 
-    def _try_upgrade(self, *arguments: str, steer: Path = STEER) -> subprocess.CompletedProcess[str]:
+    def try_upgrade(self, *arguments: str, steer: Path = STEER) -> subprocess.CompletedProcess[str]:
         command = (str(steer), "--config", str(self.site.secrets / "config.yaml"), "cluster", "upgrade")
         return self.site.run(*command, *arguments, "--ssh", self.ssh, timeout=PLAY_S)
 
-    def _upgrade(self, argument: str, steer: Path = STEER) -> None:
-        done = self._try_upgrade(argument, steer=steer)
+    def must_upgrade(self, argument: str, steer: Path = STEER) -> None:
+        done = self.try_upgrade(argument, steer=steer)
         assert done.returncode == 0, done.stdout + done.stderr
 
     def _errors(self) -> list[Document]:
         """Run the upgrade's checks, which must be complete."""
-        done = self._try_upgrade("--dry-run", "-o", "json")
+        done = self.try_upgrade("--dry-run", "-o", "json")
         assert done.stdout, done.stderr
         report = json.loads(done.stdout)
         assert report["notChecked"] == {}
@@ -249,52 +242,7 @@ class Trial:
         script = f"{CONFIGURATION} || true"
         return [f"{host.name}: {line}" for host in self.hosts for line in self.site.on(host, script).splitlines()]
 
-    def _expect_upgraded(self, *upgraded: Host, to: str = VERSION) -> None:
+    def expect_upgraded(self, *upgraded: Host, to: str = VERSION) -> None:
         for host in self.hosts:
             running = set(self.site.on(host, RUNNING_VERSIONS).split())
             assert running == {to if host in upgraded else self.version}, f"{host.name} runs {running}"
-
-
-def run_step(trial: Trial, step: str) -> None:
-    """Run a step in a process of its own, so that all of gRPC's threads are in the hosts' network."""
-
-    def run() -> None:
-        if step not in ("install", "down"):
-            enter_network(trial.site.topology.switch)
-            os.environ.update(no_grpc_proxy="0.0.0.0/0", no_proxy="*")
-        getattr(trial, step)()
-
-    print(f"{time.strftime('%X')} {trial.kind} {step}: {getattr(trial, step).__doc__}", flush=True)
-    process = multiprocessing.get_context("fork").Process(target=run, name=step)
-    process.start()
-    process.join()
-    if process.exitcode:
-        raise SystemExit(f"FAILED: the step {step} of the trial {trial.kind}")
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("trial", choices=TRIALS, help=f"the installer, or the chain from {OLDEST} without a rollback")
-    parser.add_argument("steps", nargs="*", metavar="STEP", help="a step of the trial, shell or down")
-    parser.add_argument("--keep", action="store_true", help="keep the hosts; implied by STEP")
-    arguments = parser.parse_args()
-    known = (*TRIALS[arguments.trial], "shell", "down")
-    steps = arguments.steps or TRIALS[arguments.trial]
-    if unknown := set(steps) - set(known):
-        parser.error(f"unknown step {min(unknown)}: use {', '.join(known)}")
-    if VERSION == PREVIOUS_RELEASE:
-        parser.error(f"this checkout still has version {VERSION}: raise VERSION in sdk/steersman/version.py")
-    if set(steps) - {"install", "fill", "shell", "down"}:
-        build_release()
-    trial = Trial(arguments.trial)
-    try:
-        for step in steps:
-            run_step(trial, step)
-    finally:
-        if not (arguments.keep or arguments.steps):
-            run_step(trial, "down")
-    print(f"PASSED {trial.kind}: {', '.join(steps)}")
-
-
-if __name__ == "__main__":
-    main()

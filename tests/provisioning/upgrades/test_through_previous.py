@@ -14,7 +14,7 @@ from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_installer.upgradecheck.table import NAMES
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, Site
-from tests.provisioning.upgrades import ARCHIVE, released
+from tests.provisioning.upgrades.archives import ARCHIVE, released
 from tests.support.releases import RELEASES
 
 HOSTS = (1, 1)

@@ -1,4 +1,4 @@
-"""The applications and the load of ./check upgrade. Call these from the hosts' network."""
+"""The applications and the load of an upgrade's trial. Call these from the hosts' network."""
 
 from __future__ import annotations
 

@@ -1,0 +1,20 @@
+"""`steer cluster upgrade` takes three members and two nodes from the previous release to this one, and back."""
+
+import pytest
+
+from tests.provisioning.plays import Site
+from tests.provisioning.upgrades.trial import Trial
+
+HOSTS = (3, 1)
+pytestmark = [
+    pytest.mark.xdist_group("releases"),
+    pytest.mark.release,
+    pytest.mark.needs("history"),
+    pytest.mark.timeout(1800),
+]
+
+
+def test_an_upgrade_and_its_rollback_disturb_no_application(site: Site) -> None:
+    trial = Trial(site, "steer")
+    trial.run(trial.install, trial.fill, trial.refuse, trial.mix, trial.lead, trial.upgrade)
+    trial.run(trial.rollback, trial.refuse)
