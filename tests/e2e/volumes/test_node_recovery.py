@@ -20,7 +20,7 @@ from tests.e2e.advice import advised, follow
 from tests.e2e.raised import STEER, Lab, eventually, own_topology
 from tests.e2e.sampledata import database, repository_flags, start_database
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 DEAD = "node-2"
 RECOVER = ("node", "recover", DEAD, "--yes")
 
@@ -58,6 +58,22 @@ def restoring(lab: Lab) -> Iterator[subprocess.Popen[str]]:
         yield command
 
 
+@pytest.mark.parametrize("cluster", [1], indirect=True)
+def test_a_dead_nodes_database_comes_back_from_its_backup(cluster: Lab) -> None:
+    lab = cluster
+    lab.steer("cordon", "node-1")
+    start_database(lab, "default")
+    lab.steer("uncordon", "node-1")
+    lab.steer("backup", "schedule", "set", "@yearly", "--keep", "1")
+    lab.command("kill", DEAD)
+    lab.wait(Node, DEAD, lambda node: not node.ready)
+
+    lab.steer(*RECOVER)
+    assert [pod.spec.node_name for pod in lab.wait_count("default", "", 1)] == ["node-1"]
+    assert lab.in_pod("default", "db-0", "cat /data/rows").split() == ["saved"]
+
+
+@pytest.mark.release
 @pytest.mark.parametrize("cluster", [3], indirect=True)
 def test_a_dead_nodes_database_comes_back_and_its_newer_data_is_kept(cluster: Lab) -> None:
     lab = cluster
@@ -113,6 +129,7 @@ def test_a_dead_nodes_database_comes_back_and_its_newer_data_is_kept(cluster: La
     assert lab.in_pod("old", "db-0", "cat /data/rows /data/starts").split() == ["saved", "newer", "start"]
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("cluster", [1], indirect=True)
 def test_the_advice_for_a_running_node_and_for_a_cluster_without_a_schedule(cluster: Lab, tmp_path: Path) -> None:
     lab, flags = cluster, repository_flags(tmp_path)
