@@ -1,7 +1,6 @@
-"""Calls a function in a process that is inside a network namespace.
+"""Calls a function in a new process, inside other namespaces.
 
-A thread that enters the namespace is not enough for a cluster's clients: gRPC opens its sockets in threads of its own,
-and `steer` is forked from a server.
+pytest's own process cannot move there: gRPC opens its sockets in threads of its own, and `steer` is forked from a server.
 """
 
 from __future__ import annotations
@@ -10,31 +9,45 @@ import pickle
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TypeVar
 
+from tests.check.machine import ENDS_WITH_PARENT, ROOT
 from tests.support.patience import PATIENCE_S
 
 T = TypeVar("T")
 
 
 def call_inside(namespace: str, function: Callable[..., T], *arguments: object) -> T:
-    """Return the result of a module-level function. If the test is interrupted, the function gets a KeyboardInterrupt."""
+    """Call a function in a named network namespace. If the test is interrupted, it gets a KeyboardInterrupt."""
+    prefix = ["nsenter", f"--net=/run/netns/{namespace}"]
+    return call_in_process(prefix, function, *arguments, grace_s=PATIENCE_S)
+
+
+def call_in_process(prefix: Sequence[str], function: Callable[..., T], *arguments: object, grace_s: float = 0) -> T:
+    """Return the result of a module-level function, which runs in a Python that the command `prefix` starts.
+
+    If the caller is interrupted, the command gets SIGTERM, and SIGKILL after `grace_s`.
+    """
     with TemporaryDirectory() as directory:
         file = Path(directory, "call")
         file.write_bytes(pickle.dumps(partial(function, *arguments)))
-        command = ["nsenter", f"--net=/run/netns/{namespace}", "setpriv", "--pdeathsig", "KILL"]
-        command += [sys.executable, "-u", "-c", f"from {__name__} import serve; serve()", str(file)]
-        process = subprocess.Popen(command, cwd=Path(__file__).parents[2], stdin=subprocess.DEVNULL, process_group=0)
+        python = [sys.executable, "-u", "-c", f"from {__name__} import serve; serve()", str(file)]
+        command = [*ENDS_WITH_PARENT, *prefix, *python]
+        process = subprocess.Popen(command, cwd=ROOT, stdin=subprocess.DEVNULL, process_group=0)
         try:
             status = process.wait()
         finally:
             process.terminate()
-            process.wait(PATIENCE_S)
-        assert status == 0, f"{function.__name__} ended with {status}: its traceback is in the standard error"
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(grace_s)
+            process.kill()
+            process.wait()
+        assert status == 0, f"{function.__module__}.{function.__name__} broke off with code {status}: see its output"
         return pickle.loads(file.read_bytes())
 
 
