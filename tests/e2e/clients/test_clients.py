@@ -26,6 +26,7 @@ from steersman.clock import SystemClock
 from steersman_control.ca import files
 from steersman_control.insight.targets import ROLES
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod, service
+from tests.provisioning.ansibles import also_other_ansibles, ansible  # noqa: F401 - a fixture
 from tests.support.patience import PATIENCE_S
 
 TOOLS = ROOT / ".tools"
@@ -243,6 +244,8 @@ def test_prometheus_discovers_and_scrapes(lab: Lab, namespace: str, core: client
 # --- Ansible ---------------------------------------------------------------------------------------------------------
 
 
+@also_other_ansibles
+@pytest.mark.usefixtures("ansible")
 def test_ansibles_kubernetes_modules_work(lab: Lab, namespace: str, tmp_path: Path) -> None:
     environment = {
         **os.environ,
