@@ -24,7 +24,8 @@ NOT_RELEASE: Final = ("-m", "not release")
 
 
 def _without_root(name: str, arguments: Sequence[str], workers: int = CORES) -> Step:
-    return Step(name, [*PYTEST, f"-n{workers}", *arguments], cores=CORES)
+    """With random hashes of strings, a seed would not always give the same simulation."""
+    return Step(name, ["env", "PYTHONHASHSEED=0", *PYTEST, f"-n{workers}", *arguments], cores=CORES)
 
 
 def _with_servers(name: str, arguments: Sequence[str], workers: int = WORKERS) -> Step:

@@ -17,7 +17,7 @@ from steersman_cli.compose.releases import _images, lock
 from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases.lock import LockError
 from tests.sim.undo.world import manifest, simulated
-from tests.support.seeds import seeds
+from tests.support import depth
 
 MAX_DELAY_S = lock.HANDOVER_S / 3  # of each message: a read's answer and the next write fit into the handover
 
@@ -179,7 +179,7 @@ async def test_the_dashboard_refuses_a_restart_during_up_and_its_stop_interrupts
         await up
 
 
-@pytest.mark.parametrize("seed", seeds("STEERSMAN_LOCK_SEEDS", 5))
+@pytest.mark.parametrize("seed", depth.seeds(5))
 @simulated
 async def test_the_writes_of_commands_never_interleave(world, seed):
     chance = random.Random(seed)

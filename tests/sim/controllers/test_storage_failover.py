@@ -13,7 +13,7 @@ import pytest
 from steersman.types import Node
 from tests.sim.controllers.conftest import bring_back
 from tests.sim.controllers.silences import SELECTOR, UNREACHABLE, start, undeleted, web
-from tests.support.seeds import seeds
+from tests.support import depth
 
 OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}
 
@@ -165,7 +165,7 @@ async def test_the_out_of_service_taint_moves_the_volume_of_a_terminating_pod(wo
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("seed", seeds("STEERSMAN_FAILOVER_HISTORIES", 6))
+@pytest.mark.parametrize("seed", depth.seeds(6))
 async def test_a_volume_never_has_two_writers(simulation, seed):
     """Nodes fall silent and return, for seconds or for many minutes, while the driver acts now and then."""
     rng = random.Random(seed)

@@ -5,8 +5,6 @@ or the agent. Agents also restart between calls, nodes reboot or are lost, and t
 each running pod has its own disks mounted, and the driver has seen no call out of order. When the faults stop, pods
 start, expansions finish or say why they cannot, and deleting everything leaves nothing behind.
 
-`STEERSMAN_CSI_HISTORIES=2000` runs as many histories, and `STEERSMAN_FIRST_SEED` is the seed of the first.
-
 The histories have no threads, no scheduler, and no node that keeps running while it is cut off. A write reaches the
 controllers' caches before the next step, and a controller's round is one step, except while pods are replaced during a
 detach.
@@ -26,9 +24,9 @@ from steersman_common.pods.references import claim_name, claim_names
 from tests.sim.csi.cluster import Cluster, Step, running
 from tests.sim.csi.driver import LARGEST_GIB, Fault
 from tests.sim.csi.user import User
-from tests.support.seeds import seeds
+from tests.support import depth
 
-SEEDS = seeds("STEERSMAN_CSI_HISTORIES", 8)
+SEEDS = depth.seeds(300)
 ROUNDS = 30
 MAX_SETTLING_ROUNDS = 40
 QUIET_ROUNDS = 3  # rounds without a write, in which an agent registers its driver, calls it and reports
@@ -231,4 +229,4 @@ async def test_no_volume_leaks_stays_attached_or_loses_data(
             await history.delete_claims_and_volumes()
             await history.check_nothing_is_left()
         finally:
-            print(f"STEERSMAN_FIRST_SEED={seed} STEERSMAN_CSI_HISTORIES=1", *cluster.storage.log, sep="\n")
+            print(*cluster.storage.log, sep="\n")

@@ -8,7 +8,6 @@ The metric is scraped throughout, so that it reuses its earlier results.
 
 from __future__ import annotations
 
-import os
 import random
 
 import pytest
@@ -17,9 +16,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from steersman.clock import ManualClock
 from steersman_control.insight.state import HealthMetrics, health
 from tests.sim.health.applications import run, running_applications
+from tests.support import depth
 
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-CLUSTERS = int(os.environ.get("STEERSMAN_HEALTH_CLUSTERS", "3"))
 KINDS = ("Node", "Pod", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Service")
 
 
@@ -92,7 +90,7 @@ async def play(seed, clock):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + CLUSTERS))
+@pytest.mark.parametrize("seed", depth.seeds(50))
 def test_all_judges_agree(seed):
     clock = ManualClock()
     run(play(seed, clock), clock)

@@ -6,7 +6,6 @@ the state pages of that cluster.
 
 from __future__ import annotations
 
-import os
 import random
 import re
 from collections import defaultdict
@@ -19,11 +18,10 @@ from steersman_control.insight.state import Collector, HealthMetrics
 from steersman_monitoring.alertmanager.configuration import SUMMARY
 from tests.integration.monitoring.promtool import RULES, check, expect, scenario
 from tests.sim.health.applications import run, running_applications
+from tests.support import depth
 
 pytestmark = pytest.mark.release
 
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-CLUSTERS = int(os.environ.get("STEERSMAN_HEALTH_CLUSTERS", "2"))
 INTERVAL_S = 30
 SCRAPES = 40
 DEATH = 4  # the scrape after which a node may die
@@ -70,7 +68,7 @@ def by_application(query):
     return f'group by (app) (label_replace({query}, "app", "$1", "object", ".*/(app-[0-9]+).*"))'
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + CLUSTERS))
+@pytest.mark.parametrize("seed", depth.seeds(10))
 def test_exactly_the_broken_applications_have_alerts(seed, tmp_path):
     node_dies = seed % 2 == 1
     clock = ManualClock()
@@ -95,7 +93,7 @@ def test_exactly_the_broken_applications_have_alerts(seed, tmp_path):
     check(tmp_path, scenario(series, *expectations, interval=f"{INTERVAL_S}s"))
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + CLUSTERS))
+@pytest.mark.parametrize("seed", depth.seeds(10))
 def test_a_dead_node_resolves_no_broken_application(seed, tmp_path):
     clock = ManualClock()
     _, _, series = run(scrape(seed, clock, node_dies=True, death=LATE_DEATH), clock)

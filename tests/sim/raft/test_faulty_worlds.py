@@ -12,8 +12,10 @@ from steersman_control.raft.log import LostEntriesError
 from tests.sim.raft.bugs import Bug
 from tests.sim.raft.simulator import RaftSimulation, ViolationError, run
 from tests.sim.raft.stalls import SCENARIOS, StallWorld
+from tests.sim.worlds import survived
+from tests.support import depth
 
-SEEDS = 60  # a sample: ./check simulations runs more
+SEEDS = depth.seeds(300)
 BLOCK = 15
 
 
@@ -25,22 +27,25 @@ def quiet() -> Iterator[None]:
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("first", range(0, SEEDS, BLOCK))
+@pytest.mark.parametrize("first", SEEDS[::BLOCK])
 def test_no_promise_is_broken(first: int) -> None:
-    acknowledged = sum(run(seed).acknowledged for seed in range(first, first + BLOCK))
+    acknowledged = sum(survived(RaftSimulation, seed).acknowledged for seed in range(first, first + BLOCK))
     assert acknowledged > 20 * BLOCK  # the worlds are faulty, not dead
 
 
 @pytest.mark.release
 def test_no_promise_is_broken_when_the_cluster_shrinks_to_one_voter() -> None:
-    worlds = [run(seed, churn=20, size=3) for seed in range(SEEDS)]
+    worlds = [run(seed, churn=20, size=3) for seed in range(60)]
     cores = [member.core for world in worlds for member in world.members.values() if member.core is not None]
     assert any(len(core.membership.voters) == 1 for core in cores)
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS)
-def test_stalled_disks_cause_no_needless_outage_or_election(scenario: str) -> None:
-    StallWorld(SCENARIOS.index(scenario)).run()
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("first", SEEDS[:: len(SCENARIOS)])
+def test_stalled_disks_cause_no_needless_outage_or_election(first: int) -> None:
+    """Consecutive seeds select each scenario once."""
+    for seed in range(first, first + len(SCENARIOS)):
+        survived(StallWorld, seed)
 
 
 def test_same_seed_same_world() -> None:

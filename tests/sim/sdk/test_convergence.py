@@ -2,8 +2,6 @@
 
 The owned objects reach what the controller asked for, or the owner's status and an Event say why not. Then nothing is
 written any more. The fields of others are kept. The expected objects come from the API, as dry runs of a creation.
-
-STEERSMAN_CONVERGENCE_SEEDS sets the number of sequences.
 """
 
 import copy
@@ -20,9 +18,9 @@ from steersman._mergepatch import create_merge_patch
 from steersman.controller import Context, controller
 from steersman.models import ConfigMap, Deployment, Model, NetworkPolicy, Resource, Service, field
 from tests.sim.sdk.widgets import Replica, WidgetCluster, config_map, simulated
-from tests.support.seeds import seeds
+from tests.support import depth
 
-SEEDS = seeds("STEERSMAN_CONVERGENCE_SEEDS", 4)
+SEEDS = depth.seeds(50)
 STEPS = 15
 BAD_PORT = 80800
 POD = "/spec/template/spec"

@@ -1,11 +1,7 @@
-"""What `steer whatif` foretells is then what happens: on random clusters, something is tried on a copy, and then done.
-
-`STEERSMAN_FORECASTS=1000` tries as many; `STEERSMAN_FORECAST=17` only the one of this seed.
-"""
+"""What `steer whatif` foretells is then what happens: on random clusters, something is tried on a copy, and then done."""
 
 from __future__ import annotations
 
-import os
 import random
 import re
 from collections import Counter
@@ -29,16 +25,12 @@ from steersman_control.simulation.forecast import forecast
 from steersman_control.simulation.loop import SimulatedLoop
 from steersman_control.simulation.session import Simulation
 from steersman_storage.errors import OperationError
-from tests.support.seeds import seeds
+from tests.support import depth
 
 ADMIN = Caller("admin", frozenset((MASTERS,)))
 ROUNDING = 155  # the end of a pending pod's wait is a sum that rounds down
 FREED_QUOTA = 654, 962  # several workloads wait for the same room
-SEEDS = (
-    [int(seed)]
-    if (seed := os.environ.get("STEERSMAN_FORECAST"))
-    else sorted({*seeds("STEERSMAN_FORECASTS", 9), ROUNDING, *FREED_QUOTA})
-)
+SEEDS = sorted({*depth.seeds(300), ROUNDING, *FREED_QUOTA})
 SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b")  # that a generated name ends with
 QUOTA = re.compile(r"exceeded quota: \w+")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")

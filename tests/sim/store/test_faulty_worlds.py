@@ -12,9 +12,10 @@ from steersman_control.raft.interface import RaftError
 from tests.sim.raft.simulator import ViolationError
 from tests.sim.store.bugs import StoreBug
 from tests.sim.store.world import StoreWorld, run
-from tests.support.seeds import seeds
+from tests.sim.worlds import survived
+from tests.support import depth
 
-SEEDS = 10  # a sample: ./check simulations runs more
+SEEDS = depth.seeds(300)
 BLOCK = 10
 
 
@@ -25,9 +26,10 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, BLOCK))
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("first", SEEDS[::BLOCK])
 def test_no_promise_is_broken(first: int) -> None:
-    worlds = [run(seed) for seed in range(first, first + BLOCK)]
+    worlds = [survived(StoreWorld, seed) for seed in range(first, first + BLOCK)]
     assert sum(world.acknowledged for world in worlds) > 10 * BLOCK  # the worlds are faulty, not dead
     assert sum(watcher.received for world in worlds for watcher in world.watchers) > 20 * BLOCK
 
@@ -53,7 +55,7 @@ def test_slow_disks_do_not_keep_members_from_electing() -> None:
 def test_on_full_disks_removals_go_on_and_members_recover_by_themselves() -> None:
     """Every disk is full from the second second on; the world's end shows that all is well again when there is room."""
     refused = removed = 0
-    for seed in seeds("STEERSMAN_FULL_DISKS", 4):
+    for seed in range(depth.seed(), depth.seed() + max(4, depth.scaled(12))):
         world = run(seed, full_ms=2000.0, pause_ms=1e9, duration_ms=10_000.0, loss=0.0, slow=0.0, size=3)
         refused += world.refused
         late = [call for call in world.history.calls if call.kind == "delete" and 4000.0 < call.start < 9000.0]

@@ -1,7 +1,7 @@
 """After a change and its undo, the cluster equals one in which the change never happened, or the undo was refused.
 
 Several users create, edit and delete objects of every kind. One of their changes is undone. A second cluster replays
-the same history without that change. `STEERSMAN_UNDO_HISTORIES=500` tries as many seeds.
+the same history without that change.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from steersman import ApiError
 from steersman.document import Document
 from steersman_control.registry import REGISTRY
 from tests.sim.undo.world import UndoCluster, definition, manifest, simulate, simulated, workload
+from tests.support import depth
 from tests.support.kinds import EXAMPLES, example_of
-from tests.support.seeds import seeds
 
 USERS = ("alice", "bob", "carol")
-SEEDS = seeds("STEERSMAN_UNDO_HISTORIES", 5)
+SEEDS = depth.seeds(200)
 KINDS = sorted(EXAMPLES)
 # Objects that act on objects created later, which no undo reverts: they get the namespace `apart`.
 APART = ("limitranges",)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import os
 from contextlib import suppress
 from functools import partial
 
@@ -250,11 +249,11 @@ async def interrupted_undo(world: UndoCluster, prepare: object, fault: str = "",
 
 
 @pytest.mark.sample(1)
+@pytest.mark.parametrize("eighth", range(8))
 @pytest.mark.parametrize("prepare", [deleted_namespace, second_apply])
-def test_a_repeat_finishes_an_interrupted_undo(prepare: object) -> None:
+def test_a_repeat_finishes_an_interrupted_undo(prepare: object, eighth: int) -> None:
     expected, writes = simulate(partial(interrupted_undo, prepare=prepare))
-    points = list(itertools.product(("killed", "unavailable", "refused"), range(writes)))
-    points = points if os.environ.get("STEERSMAN_INTERRUPTIONS") == "all" else points[2::8]
+    points = list(itertools.product(("killed", "unavailable", "refused"), range(writes)))[eighth::8]
     failures = []
     for fault, step in points:
         try:

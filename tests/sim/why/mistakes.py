@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -152,8 +151,3 @@ REFUSALS = {
 async def install(cluster, app):
     await cluster.apply(*app.documents())
     await cluster.pause(SETTLE_S)
-
-
-def sample(cases):
-    """Return the first case, or all of them in the suite `why`."""
-    return list(cases)[: None if os.environ.get("STEERSMAN_WHY_MISTAKES") == "all" else 1]

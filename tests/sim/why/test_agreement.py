@@ -2,14 +2,16 @@
 
 import pytest
 
-from tests.sim.why.mistakes import OTHERS, TYPOS, Application, install, sample
+from tests.sim.why.mistakes import OTHERS, TYPOS, Application, install
 
 MISTAKES = TYPOS | OTHERS
 ALWAYS = ("backend-port", "scheduler")
 KINDS = ("Deployment", "ReplicaSet", "Pod", "Service", "Ingress", "PersistentVolumeClaim")
 
 
-@pytest.mark.parametrize("name", [*ALWAYS, *sample(name for name in MISTAKES if name not in ALWAYS)])
+@pytest.mark.parametrize(
+    "name", [*ALWAYS, *(pytest.param(name, marks=pytest.mark.release) for name in MISTAKES if name not in ALWAYS)]
+)
 def test_why_has_the_state_of_health(simulate, name, monkeypatch):
     async def play(cluster, namespace):
         monkeypatch.setattr(cluster.nodes, "detailed", True)  # only an event shows a failed mount

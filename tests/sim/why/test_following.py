@@ -3,7 +3,7 @@
 import pytest
 
 from steersman_cli.commands.insight.fix import apply_fix
-from tests.sim.why.mistakes import OTHERS, SETTLE_S, TYPOS, Application, install, sample
+from tests.sim.why.mistakes import OTHERS, SETTLE_S, TYPOS, Application, install
 
 OF_TEMPLATE = ("config-map", "claim", "account", "image", "node-label")
 
@@ -40,7 +40,11 @@ FURTHER = [
 
 @pytest.mark.parametrize(
     ("short", "name"),
-    [*(("deploy", name) for name in OF_TEMPLATE), *sample(FURTHER)],
+    [
+        *(("deploy", name) for name in OF_TEMPLATE),
+        FURTHER[0],
+        *(pytest.param(*case, marks=pytest.mark.release) for case in FURTHER[1:]),
+    ],
 )
 def test_the_patch_repairs_a_new_application(simulate, short, name):
     async def play(cluster, namespace):
@@ -53,7 +57,8 @@ def test_the_patch_repairs_a_new_application(simulate, short, name):
     simulate(play)
 
 
-@pytest.mark.parametrize("name", sample(OF_TEMPLATE))
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("name", OF_TEMPLATE)
 def test_the_patch_repairs_a_rollout_while_the_old_pod_serves(simulate, name):
     async def play(cluster, namespace):
         app = Application("deploy", namespace)
@@ -69,7 +74,8 @@ def test_the_patch_repairs_a_rollout_while_the_old_pod_serves(simulate, name):
     simulate(play)
 
 
-@pytest.mark.parametrize("name", sample(OTHERS))
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("name", OTHERS)
 def test_a_mistake_that_needs_a_decision_gets_no_patch(simulate, name):
     async def play(cluster, namespace):
         app = Application("deploy", namespace)

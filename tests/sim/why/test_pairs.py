@@ -1,18 +1,16 @@
 """With two mistakes in an application, the answer names both above its evidence, whichever comes first."""
 
 import itertools
-import os
 import random
 
 import pytest
 
 from steersman_control.insight.health.pods import MAX_START_S
 from tests.sim.why.mistakes import OTHERS, TYPOS, Application, install
+from tests.support import depth
 from tests.unit.control.insight.why.world import above_evidence
 
 MISTAKES = TYPOS | OTHERS
-SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
-SAMPLE = int(os.environ.get("STEERSMAN_WHY_PAIRS", "3"))
 ALWAYS = [("crash", "no-secret"), ("image", "too-large"), ("selector", "target-port")]
 # Mistakes in one field replace each other.
 SAME_FIELD = [
@@ -41,9 +39,10 @@ def are_both_visible(pair):
 
 
 PAIRS = list(filter(are_both_visible, itertools.combinations(MISTAKES, 2)))
+DRAWN = random.Random(depth.seed()).sample(PAIRS, min(depth.scaled(3), len(PAIRS)))
 
 
-@pytest.mark.parametrize("pair", [*ALWAYS, *random.Random(SEED).sample(PAIRS, min(SAMPLE, len(PAIRS)))], ids="+".join)
+@pytest.mark.parametrize("pair", [*ALWAYS, *DRAWN], ids="+".join)
 def test_both_mistakes_are_in_the_answer(simulate, pair):
     mistakes = [MISTAKES[name] for name in pair]
     kinds = {mistake.shown_by for mistake in mistakes}

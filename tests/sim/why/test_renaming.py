@@ -5,7 +5,7 @@ The new names are words of the messages that `steer why` reads. Each round gives
 
 import pytest
 
-from tests.sim.why.mistakes import OTHERS, REFUSALS, SETTLE_S, TYPOS, Application, sample
+from tests.sim.why.mistakes import OTHERS, REFUSALS, SETTLE_S, TYPOS, Application
 
 MISTAKES = TYPOS | OTHERS | REFUSALS
 ALWAYS = ("quota-without-request",)
@@ -60,9 +60,10 @@ def verdicts(simulate, mistake, rotation=None):
     return results
 
 
-@pytest.mark.parametrize("name", sample([*ALWAYS, *(name for name in MISTAKES if name not in ALWAYS)]))
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("name", [*ALWAYS, *(name for name in MISTAKES if name not in ALWAYS)])
 def test_renaming_keeps_the_state_and_the_code(simulate, name):
     expected = verdicts(simulate, MISTAKES[name])
     assert {state for state, _, _ in expected} != {"fine"}
-    for rotation in sample(ROUNDS):
+    for rotation in ROUNDS:
         assert verdicts(simulate, MISTAKES[name], rotation) == expected, rotation

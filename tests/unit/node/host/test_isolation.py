@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -89,11 +88,7 @@ async def test_whatever_fails_about_one_pod_leaves_its_neighbours_alone(tmp_path
     (tmp_path / "undisturbed").mkdir()
     await live(tmp_path / "undisturbed", pod, watched)
     assert len(watched.seen) > 15
-    errors = list(FAILURES.values())
-    if os.environ.get("STEERSMAN_NODE_FAILURES") == "all":
-        traps = [Trap(operation, error) for operation in watched.seen for error in errors]
-    else:  # each way to fail, in turn
-        traps = [Trap(operation, errors[n % len(errors)]) for n, operation in enumerate(sorted(watched.seen))]
+    traps = [Trap(operation, error) for operation in watched.seen for error in FAILURES.values()]
     traps += [Trap(operation) for operation in watched.seen if not operation.startswith("checkpoint")]
     roots = [tmp_path / str(number) for number in range(len(traps))]
     for root in roots:

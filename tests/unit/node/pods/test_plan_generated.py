@@ -7,11 +7,11 @@ happened in the runtime, and use nothing of the agent's plan.
 from __future__ import annotations
 
 import math
-import os
 from pathlib import Path
 
 import pytest
 
+from tests.support import depth
 from tests.unit.node.pods.scripted import Scenario, Script, ScriptedNode, ScriptedRuntime, generate
 
 
@@ -103,7 +103,8 @@ async def run(root: Path, scenario: Scenario, dies_at: int | None) -> int:
     return node.runtime.steps
 
 
-@pytest.mark.parametrize("seed", range(40) if os.environ.get("STEERSMAN_INTERRUPTIONS") == "all" else (2, 7))
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("seed", depth.seeds(40))
 async def test_the_order_holds_when_the_agent_is_restarted_at_any_step(tmp_path: Path, seed: int) -> None:
     scenario = generate(seed)
     for step in range(await run(tmp_path, scenario, None)):

@@ -3,16 +3,15 @@
 The names are words that a rule might look for in a probe, an event or an error.
 """
 
-import os
 import random
 from typing import NamedTuple
 
 import pytest
 
 from steersman.clock import rfc3339
+from tests.support import depth
 from tests.unit.control.insight.why.world import START, Scene, node
 
-FIRST_SEED = int(os.environ.get("STEERSMAN_FIRST_SEED", "0"))
 WORDS = """
     leader standby lock primary sealed probe startup liveness readiness exec refused deadline timeout statuscode error failed
     denied waiting missing found volume secret quota memory space full killing backoff pulling ready healthy test canary
@@ -153,7 +152,7 @@ def verdicts(fault, names):
 def test_renaming_keeps_the_state_and_the_code(fault):
     expected = verdicts(fault, Names())
     assert any(state == "wrong" for state, _, _ in expected) == (fault != "none")
-    rng = random.Random(f"{FIRST_SEED} {fault}")
-    samples = [drawn(rng) for _ in range(int(os.environ.get("STEERSMAN_WHY_RENAMINGS", "2")))]
+    rng = random.Random(f"{depth.seed()} {fault}")
+    samples = [drawn(rng) for _ in range(depth.scaled(2))]
     for names in [*samples, KNOWN[fault]] if fault in KNOWN else samples:
         assert verdicts(fault, names) == expected, names
