@@ -28,7 +28,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python }}
-      - run: ./check lint unit
+      - run: ./check lint commit
         env:
           STEERSMAN_PYTHON: python${{ matrix.python }}
 

@@ -24,7 +24,7 @@ DEFAULT_RANGES: Final = {"--cluster-cidr": "10.244.0.0/16", "--service-cidr": "1
 TUN: Final = "/dev/net/tun"
 WITHOUT_A_LAB: Final = (
     "These work without a lab: steer and the SDK with a cluster on another machine, "
-    "steersman.testing.simulated_cluster, and `./check lint unit sim`."
+    "steersman.testing.simulated_cluster, and `./check lint commit`."
 )
 
 

@@ -15,9 +15,9 @@ Each section of the `RUNBOOKS` needs its own situation, such as a dead node. A t
 and gets the block from `runbook`. Every block of these pages, in any language, needs such a call or the comment `not run`.
 
 `newcomer.py` follows the README, the tutorial and the guide to Ingresses: in a lab with
-`tests/e2e/clients/test_readme.py`, and on installed hosts in the suite `archive`. `tests/e2e/clients/test_manual.py`
-runs the other pages of `docs/start` and `docs/guides`, and the examples' READMEs. The runbooks run on installed hosts,
-in the suites `backup`, `compose`, `recovery` and `installations`. So does the guide to deploying.
+`tests/e2e/clients/test_readme.py`, and on installed hosts with `test_archive.py`. `tests/e2e/clients/test_manual.py`
+runs the other pages of `docs/start` and `docs/guides`, and the examples' READMEs. The runbooks run on installed hosts.
+So does the guide to deploying.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The private parts of libraries that the product calls or overrides. Any release may change them.
 
-So these libraries have a ceiling in pyproject.toml. Before you raise one, run this file and `./check integration` with the
+So these libraries have a ceiling in pyproject.toml. Before you raise one, run this file and `./check` with the
 new version. An override of a method that was renamed would otherwise just stop being called.
 """
 

@@ -38,7 +38,7 @@ def unprivileged(guest: Guest) -> None:
     """Without --privileged, ./quickstart changes nothing and names what works."""
     refusal = guest.run(f"! {RUN} --name plain debian ./quickstart 2>&1")
     assert "--privileged" in refusal
-    assert "./check lint unit sim" in refusal
+    assert "./check lint commit" in refusal
     assert "/usr" not in guest.run("sudo docker diff plain && sudo docker rm plain")
 
 
