@@ -17,6 +17,7 @@ CHECKED = (
     "scripts/site_hooks.py",
     "tests/check",
     "tests/reference",
+    "tests/support/linecoverage.py",
 )
 LINTERS = {
     "formatting": ("ruff", "format", "--check", "--quiet", "."),

@@ -17,12 +17,12 @@ from typing import Final
 
 import msgspec
 
-from tests.check.linecoverage import Recorder
 from tests.check.machine import ROOT
 from tests.mutation import sandbox
 from tests.mutation.areas import area_of
 from tests.mutation.mutants import Mutant
 from tests.mutation.session import Session, silence
+from tests.support.linecoverage import Recorder
 
 DIRECTORY: Final = ROOT / "build/mutation"
 CPU_LIMIT_S: Final = 120.0  # of one test without a mutant

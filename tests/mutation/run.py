@@ -12,12 +12,12 @@ from typing import Final
 
 import msgspec
 
-from tests.check.linecoverage import Recorder
 from tests.check.machine import ROOT
 from tests.mutation import areas, reach, trials
 from tests.mutation.mutants import Mutant, sample
 from tests.mutation.reach import Lines, Reach
 from tests.mutation.session import Session, collect
+from tests.support.linecoverage import Recorder
 
 BUDGET_S: Final = 5.0  # of CPU time for the tests of one mutant; most of a run is spent on survivors
 

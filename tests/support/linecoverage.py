@@ -152,5 +152,5 @@ def main(command: list[str]) -> int:
 
 if __name__ == "__main__":
     if not sys.argv[1:] or os.geteuid() != 0:
-        sys.exit("usage: sudo .venv/bin/python -m tests.check.linecoverage COMMAND…")
+        sys.exit("usage: sudo .venv/bin/python -m tests.support.linecoverage COMMAND…")
     sys.exit(main(sys.argv[1:]))

@@ -4,7 +4,7 @@ import signal
 import subprocess
 import sys
 
-from tests.check.linecoverage import Recorder
+from tests.support.linecoverage import Recorder
 
 PROGRAM = '''"""The docstring."""
 from __future__ import annotations
