@@ -1,11 +1,6 @@
 # Restore the control plane from a backup, on all members in the inventory. Nodes keep running, and their pods converge to
 # the restored state. Each member's previous data is kept as control.before-TIME.
 #   ansible-playbook restore.yml -e backup=FOLDER
-#
-# FOLDER needs state.snapshot and pki/encryption-keys.json. For the folder of `steer backup restore --control-plane`,
-# first copy its pki to ~/.steersman/clusters/NAME/pki if that is missing. Run site.yml, this playbook, and site.yml
-# again. On old hosts, the first run is expected to stop at the missing Raft log. If the folder has
-# pki/service-account-keys.pem, copy that file to each member's --pki-dir.
 - name: Check the inventory
   hosts: "{{ query('steersman_required_hosts', 'localhost', 'control') }}"
   gather_facts: false

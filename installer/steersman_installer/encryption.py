@@ -3,9 +3,9 @@
 Only a new cluster gets WireGuard by default, because a provider's firewall may block its ports. The owner's choice of
 clear text is an annotation of the cluster, and no flag of a member.
 
-With Ansible, one public `steersman_address` is enough, and every host then needs WireGuard. Upgrades and repeated runs
-keep the setting. A node never falls back to clear text by itself. When encryption is turned off, each node records the
-event `PodTrafficNotEncrypted`.
+With Ansible, a new cluster encrypts if any `steersman_address` is public, and every host then needs WireGuard. Upgrades
+and repeated runs keep the setting. A node never falls back to clear text by itself. When the owner turns encryption
+off, each node records the event `PodTrafficNotEncrypted`.
 """
 
 from __future__ import annotations

@@ -7,9 +7,10 @@ A member's former address stays in its certificate, and open in the firewall, un
 learned the new one. If a server does not recover at the new address, the host moves back. The journal exists until the
 move is complete, and any of the three commands continues it.
 
-Ingresses and LoadBalancer Services move too, unless the former address is public, which then becomes
-`--node-external-ip`. `init` and `join` refuse if another host answers pings only from the former address, and
-`reconnect` only warns. If a node is down, the former ports stay open until the command is repeated.
+The addresses of Ingresses and LoadBalancer Services follow the host. A former address that is public becomes
+`--node-external-ip` instead, so that they keep it. `init` and `join` refuse to move if another host answers pings only
+from the former address, whereas `reconnect` only warns. If a node is down, the former address stays open until the
+command is repeated.
 """
 
 from __future__ import annotations

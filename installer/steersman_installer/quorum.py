@@ -6,8 +6,6 @@ changes, so a repeated run can tell its own result from a cluster that never nee
 
 Nothing is changed if the cluster has a leader, if a majority of the voters has survived, if another survivor has a more
 recent log, or if a member accepts connections but does not answer. Entries that may not have been committed are kept.
-
-If old members form a cluster again, the recovered member logs `a second cluster may be running`.
 """
 
 from __future__ import annotations

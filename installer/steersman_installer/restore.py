@@ -3,9 +3,6 @@
 The Raft log is written before the keys and the unit, so no interruption leaves a host that could start an empty cluster
 with the backup's CA. A record beside the log names the backup. A repeated run continues with that backup, and a log
 without a record is never touched.
-
-Options of `steer cluster init` override the saved ones. A surviving node reconnects by itself if this host has an old
-member's address. Otherwise it needs the join command, which leaves its containers running.
 """
 
 from __future__ import annotations

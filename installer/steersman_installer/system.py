@@ -5,9 +5,6 @@ Packages are only ever added. containerd keeps its configuration, because the ag
 Envoy and all Python packages are part of a release. Other programs come from the host. An update takes effect at the
 program's next run, and for a library at the server's next start. A node keeps its first copy of catatonit. A container
 needs the runtime that started it until it ends. After pigz or igzip is removed, containerd needs a restart.
-
-The files for NetworkManager and systemd-networkd are named `steersman.conf` and `00-steersman.network`.
-systemd-networkd then keeps all routes that it did not create.
 """
 
 from __future__ import annotations

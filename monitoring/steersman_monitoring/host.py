@@ -2,9 +2,6 @@
 
 The cluster gets an installation whose `prometheus_url` is the host's gateway. It connects the autoscaler, remembers the
 receivers and runs the standby. The host's Alertmanager gets a copy of the standby's configuration.
-
-The host's Alertmanager is Debian's, and listens only on the loopback address. A lab's Prometheus is at
-http://127.0.0.1:9090.
 """
 
 from __future__ import annotations

@@ -3,7 +3,8 @@
 Claims keep the name of their StorageClass. That field is immutable, so with another name the next `helm upgrade` or
 `kubectl apply` would fail. A class that this cluster lacks is created with the local provisioner instead.
 
-A copied volume keeps the reclaim policy Retain. A migration that could lose data does not start.
+The copy of a volume with the reclaim policy Retain has that policy too. If a claim's data could be lost, the plan does
+not let the migration start.
 """
 
 from __future__ import annotations

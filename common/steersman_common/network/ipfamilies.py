@@ -1,8 +1,8 @@
 """The two IP families, as a parameter for rules that apply to both. Pure.
 
-The hosts of a dual-stack cluster talk to each other over IPv4. Ingresses and the mesh accept both families, and connect
-to pods over the Service's first. To reach a host port or a node port at `::1`, a client must use another source
-address.
+Not every path uses both families. The hosts of a dual-stack cluster talk to each other over IPv4, and the proxies
+connect to pods over their Service's first family. A client that connects to a host port or a node port at `::1` must
+use another source address.
 """
 
 from __future__ import annotations

@@ -1,9 +1,6 @@
 """How a node reports that it has paused the containers of a claim (`steersman_node.pressure.holds`).
 
 The claim has the condition DiskFull, which members of all versions know. Its reason says why.
-
-With `SizeExceeded`, the containers' status is `VolumeSizeExceeded`. With `ImagePaused`, it is `DiskFull`. A paused pod
-can be deleted.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ The pod's own target wins, and carries the name of the Service. Among Services, 
 one, and then the oldest. A series whose labels change is counted twice while both versions are in a rate's window. So
 the choice stays the same while a pod enters and leaves the Endpoints of its Services.
 
-A pod can redirect a scrape only to another of its own paths.
+When an annotated pod answers a scrape with a redirect, that is followed only to another path of the same pod.
 """
 
 from __future__ import annotations

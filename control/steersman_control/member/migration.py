@@ -7,8 +7,6 @@ Each step can be repeated, and the store key `DONE` is written last. An interrup
 and a finished one never overrides what an administrator changes later. A snapshot carries the key with its state.
 
 The steps write to the store directly, so that no webhook or policy can refuse them, and nothing else in an object changes.
-
-A namespace whose images are above the default quota gets the quota `100%`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""`steer-control pki`, which creates and changes the cluster's certificates and keys on a control host.
-
-With another cluster domain, a certificate that is issued by hand needs the API Service's full name as an `--address`.
-"""
+"""`steer-control pki`, which creates and changes the cluster's certificates and keys on a control host."""
 
 from __future__ import annotations
 

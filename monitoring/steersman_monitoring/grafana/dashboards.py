@@ -4,16 +4,8 @@
 
     python monitoring/steersman_monitoring/grafana/dashboards.py
 
-Red and orange numbers need attention, yellow shows recent restarts, and blue is only information. A claim's fullness
-includes the file system's reserve, so it can be higher than in `steer get pvc`.
-
-To add the dashboards to your own Grafana 11.6 or newer, run `scripts/setup` and then these commands. The data source is
-http://localhost:9090, which you can change in provisioning/datasources/steersman.yaml.
-
-    cp -r monitoring/steersman_monitoring/grafana/provisioning /etc/grafana/
-    mkdir -p /etc/grafana/dashboards/steersman
-    cp monitoring/steersman_monitoring/grafana/dashboards/*.json /etc/grafana/dashboards/steersman/
-    systemctl restart grafana-server
+On the dashboards, red and orange numbers need attention, yellow shows recent restarts, and blue is only information. A
+claim's fullness includes the file system's reserve, so it can be higher than in `steer get pvc`.
 """
 
 from __future__ import annotations

@@ -6,9 +6,9 @@ in use. All work happens in a separate thread, so a firewall program that hangs 
 Failure: a firewall that cannot be edited is logged once and tried again. It does not keep the others from being edited.
 The self-test names it if traffic is really blocked. Rules stay when the agent ends, as pods do.
 
-The accept rule has the comment `steersman: accept cluster traffic`. No configuration file is written. After
-`firewall-cmd --reload`, new connections fail for several seconds. An IPv4 cluster changes the IPv6 firewall only with
-`--node-ipv6`.
+The accept rule has the comment `steersman: accept cluster traffic`. It is added to the running rules, and never to a
+firewall's configuration file. So after `firewall-cmd --reload`, new connections fail for several seconds. In an IPv4
+cluster, the IPv6 firewall is edited only if the agent has `--node-ipv6`.
 """
 
 from __future__ import annotations

@@ -14,8 +14,8 @@ Steps 3 and 4 need no record, so the next agent finishes a replacement that was 
 The Node gets the event `ProxyNotReplaced` if step 2 fails, and `ProxyConnectionsClosed` if step 4 closes connections.
 The agent turns on `net.ipv4.tcp_migrate_req`.
 
-UDP datagrams can be lost during a replacement, and before Linux 5.14 also new connections. After a failure, the agent
-tries again.
+UDP datagrams can be lost during a replacement. So can new connections before Linux 5.14, which lacks that sysctl. If
+step 2 fails, the agent tries again later.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 They are validated at start-up: the leader would refuse an invalid Node again and again, far from the flag that caused it.
 
-Removing `--node-labels` removes no label, and `--provider-id` applies only once.
+The Node keeps a label that is later removed from `--node-labels`. The provider ID is set only once.
 """
 
 from __future__ import annotations

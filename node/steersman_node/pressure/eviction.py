@@ -9,9 +9,9 @@ Before an eviction for a disk, the claims that outgrow their sizes there are hel
 A new agent's cached objects may lack the latest trash. Until the control plane has sent its state, a low disk is only
 suspected: the condition is reported, so that a full node keeps its taint, but no pod is rejected or evicted for it.
 
-Under pressure, a node rejects new pods unless they are critical. With only MemoryPressure, it rejects only BestEffort
-pods. As under the kubelet, an image pull can take a disk past its threshold. A lab's thresholds are 50Mi, 1,000 inodes
-and 100 process IDs.
+While it has a pressure condition, the node rejects new pods unless they are critical. With only MemoryPressure, it
+rejects only BestEffort pods. As under the kubelet, an image pull can take a disk past its threshold, and so cause
+evictions. Labs pass smaller thresholds than the defaults: 50Mi, 1,000 inodes and 100 process IDs.
 """
 
 from __future__ import annotations

@@ -16,7 +16,8 @@ they are held, and would otherwise be released only to be held again.
 
 The first reason applies to bytes and to inodes separately, so amounts are in either unit.
 
-Expanding a held claim releases it, up to the size of the disk. Replicated claims are held like directories.
+A user can end a claim's hold by expanding the claim, to at most the size of the disk. These rules apply to replicated
+volumes as they do to directories.
 """
 
 from __future__ import annotations

@@ -9,8 +9,8 @@ A pod with the container option `keep` is not ended. Only its containers stop, a
 The agent raises logind's InhibitDelayMaxSec to cover the grace period. If another file overrides that, the grace
 periods are shortened, where the kubelet would turn the feature off.
 
-`reboot -f` is not delayed, and a lab has no logind. If the delay is too short, the event `GracefulShutdownProblem`
-gives the fix.
+`reboot -f` bypasses logind, and a lab has none, so neither is delayed. If logind's delay stays too short, the Node's
+event `GracefulShutdownProblem` gives the fix.
 """
 
 from __future__ import annotations

@@ -9,9 +9,10 @@ creates a repository, so a disk that is not mounted is an error and never gets r
 A backup has failed if its verification (`rotation`) does, and nothing is pruned then. Pruning deletes only this cluster's
 scheduled backups. If pruning fails, the backup still counts, and the next one prunes.
 
-Setting a schedule checks that every member can open the repository. No command shows the stored password or
-credentials. A running backup stops for a recovery, and starts again afterwards. A restored cluster's schedule is
-suspended, so that a test copy never writes to the original's repository.
+When a schedule is set, every member runs the check of the repository. The cluster stores the password and the
+credentials for these jobs, and no command shows them. A running backup stops for a recovery, and starts again
+afterwards. In a restored cluster the schedule is suspended, so that a test copy never writes to the original's
+repository.
 """
 
 from __future__ import annotations

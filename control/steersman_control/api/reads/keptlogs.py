@@ -8,9 +8,9 @@ asked for the UID that the namespace has now, so nobody reads the logs of an ear
 exited with an error by itself or was failing its readiness probe, or if its node evicted it. With more than 100 nodes,
 `steer why` reads kept logs only for deleted objects and failed Jobs.
 
-Workloads are matched by kind and name, so their logs outlive them. Whoever may create pods chooses their labels and
-owners, and so can add a pod to a workload's results. The audit log records both calls as reads of `pods/log`. kubectl
-still gets NotFound for a deleted pod.
+A search matches a workload by kind and name, so it also finds the logs of a deleted workload. Whoever may create pods
+chooses their labels and owners, and so can add a pod to a workload's results. The audit log records both calls as reads
+of `pods/log`. The REST API does not use kept logs, so kubectl gets NotFound for a deleted pod.
 """
 
 from __future__ import annotations

@@ -6,9 +6,9 @@ writes the condition only once, because the other controller may remove that too
 Nodes also stop announcing a Service when MetalLB adopts an address from the pool. For an Ingress, Steersman tries again
 when its spec or the leader changes.
 
-The proxies still serve an Ingress whose status another controller writes. To get a Service back, stop the other
-controller and recreate the Service. An Ingress that the proxies stop serving loses their address, so external-dns may
-remove its record until another controller writes one.
+Yielding an Ingress's status does not stop the proxies from serving it. A Service that was yielded is taken again only
+after it is recreated. An Ingress that the proxies stop serving loses their address, so external-dns may remove its
+record until another controller writes one.
 """
 
 from __future__ import annotations

@@ -15,8 +15,8 @@ in a directory. The other journals were declined:
 - `data=writeback,journal_async_commit` needs 2.1, but files can hold stale data after a crash.
 - `data=journal,journal_async_commit` needs 4.0, and writes all data twice.
 
-Damage whose repair can discard files is left to the user, and the agent keeps trying to mount. A small image has no
-backup superblock, so the manual corrects its superblock's checksum with debugfs.
+The agent does not repair damage if that could discard files. It keeps trying to mount the image, and its error leads
+the user to `MANUAL`.
 """
 
 from __future__ import annotations

@@ -12,7 +12,8 @@ is refused. If no answer comes, the node erases a local volume anyway: the full 
 
 On a disk with trash, a new reserved volume leaves twice as much free as the level at which the disk is about to be full.
 
-An early erasure records the event `TrashErasedEarly`. After `TrashNotErased`, the data is among the orphans.
+Data that is erased early gets the event `TrashErasedEarly`. Data that the node may not erase gets `TrashNotErased`, and
+is then listed as an orphan.
 """
 
 from __future__ import annotations

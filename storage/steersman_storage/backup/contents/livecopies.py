@@ -3,8 +3,6 @@
 A database starts from files that do not match each other, and nobody notices the missing rows. So the hold is set before
 any pod could use the copy, and a restore that is killed in between leaves the claim held. Only the owner ends the hold,
 or a later restore that has put a consistent copy in its place.
-
-The clone of a held claim is held too.
 """
 
 from __future__ import annotations

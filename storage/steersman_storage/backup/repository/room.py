@@ -3,8 +3,6 @@
 The node sets the floor, as it does for its own writes (`steersman_node.volumes.space.room`). An upload is stopped
 before it gets there, the cache is skipped, and pruning repacks only as much as fits. The temporary files are small, and
 have a lower floor, so that a disk under pressure can be backed up to another one.
-
-Temporary files go to `TMPDIR`, or else to /var/tmp.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 A claim that will lack files gets the annotation `SALVAGED_FROM` before its data arrives, and usually a hold. Its volume
 starts a new lineage, so its backups replace neither the damaged backup nor older ones, which have the lost files.
 
-A new claim under another name is held only if a pod is waiting for it. Pruning keeps the damaged backup until the claim
-or its annotation is gone, and another backup has been made.
+A new claim from `--into` gets the hold only if a pod is waiting for it. Pruning keeps the damaged backup until the
+claim or its annotation is gone, and another backup has been made.
 """
 
 from __future__ import annotations

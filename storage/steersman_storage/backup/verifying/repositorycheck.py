@@ -1,9 +1,6 @@
 """Checks a repository's structure with `restic check`, which reads no archive.
 
 It repairs nothing. It records which archives have lost data, and tells the user how to repair the repository.
-
-restic 0.14 names a corrupt pack file after `want`, and the pack `ab12…` is `data/ab/ab12…`. A new backup rarely repairs
-older ones, because restic usually cuts the data into other pieces. Several backups may share a damaged archive.
 """
 
 from __future__ import annotations

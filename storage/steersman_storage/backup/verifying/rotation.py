@@ -9,7 +9,8 @@ that fails, `restic check` reads its turn and decides, because the file may be a
 
 If a restore or `steer backup verify` has found damage since the last run, the ledger was wrong, and everything is read.
 
-Other clusters' backups and users' own restic data are read too. A run that cannot store its backup verifies nothing.
+Pack files belong to no backup in particular, so the turns also cover other clusters' backups, and data that a user has
+stored with restic. A scheduled run that cannot store its backup verifies nothing.
 """
 
 from __future__ import annotations
