@@ -19,6 +19,11 @@ Nonces. Each process derives its own key from a salt of 124 random bits (HKDF-SH
 Failure. A missing key affects only the values that need it. The transaction is applied with the envelope as the value,
 and reading it raises `DecryptionError`, which names the key and the remedy. The values are decrypted when the key
 arrives (`rekey`). Reading a damaged or moved envelope also raises `DecryptionError`.
+
+Why at the log's edge. Encrypting in the API server, as Kubernetes does, would make every read decrypt, and a new key
+would rewrite every object and notify every watcher. Encrypting whole files would make all data pay for a few Secrets,
+would not cover the traffic between members, and a lost key would lose the cluster. The price is that a member's core
+dump is as sensitive as the key file.
 """
 
 from __future__ import annotations
