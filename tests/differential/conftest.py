@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,16 +17,13 @@ CONTAINERD_2 = ROOT / ".tools/containerd/usr/bin"
 
 
 @pytest.fixture
-def hosts_directory(request: pytest.FixtureRequest) -> Iterator[Path]:
-    """A directory for both hosts, with containerd 2 first on the PATH. After a failure it stays, with the logs."""
+def hosts_directory() -> Iterator[Path]:
+    """A directory for both hosts, with containerd 2 first on the PATH. A test that passes deletes it."""
     directory = Path(tempfile.mkdtemp(prefix="steersman-nodes-"))
     directory.chmod(0o755)  # runc in a user namespace could not enter tmp_path
     print(f"logs and recordings are in {directory}")
-    failures = request.session.testsfailed
     umask = os.umask(0o022)  # pods report the modes of the files that the tester creates
     with mock.patch.dict(os.environ):
         prepare_environment([CONTAINERD_2])
         yield directory
     os.umask(umask)
-    if request.session.testsfailed == failures:
-        shutil.rmtree(directory)

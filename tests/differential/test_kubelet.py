@@ -5,6 +5,7 @@ Pods with `hostUsers: false` are compared only with runc 1.2 or newer. The repor
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -35,3 +36,4 @@ def test_generated_pods_have_no_unlisted_difference(hosts_directory: Path) -> No
         print(f"\nThe pod of seed {seed}:\n{cases[seed].text}")
     assert results
     assert differing == []
+    shutil.rmtree(hosts_directory)

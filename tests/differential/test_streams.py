@@ -6,6 +6,7 @@ a command whose output nobody reads, and with containerd 2 it often kills the co
 
 from __future__ import annotations
 
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -59,3 +60,4 @@ def test_a_closing_client_achieves_no_less_than_on_kubernetes(hosts_directory: P
             wrong.append(f"{case} {', '.join(found)}\n  Kubernetes: {theirs[case]}\n  Steersman:  {ours[case]}")
     assert not wrong, "\n".join(wrong)
     assert leftovers == []
+    shutil.rmtree(hosts_directory)
