@@ -2,7 +2,7 @@
 
 Debian's packages are only unpacked, and `CONFIGURE` does the work of their maintainer scripts. The guest has no apt.
 
-The guest has the Debian release whose Python this checkout uses, so all bytecode is compiled here at native speed. Its
+The guest has the Debian release whose Python this machine has, so all bytecode is compiled here at native speed. Its
 kernel is Debian 13's for 16 KiB pages, which has the page size and the 47 address bits of a Raspberry Pi 5.
 """
 
@@ -15,13 +15,13 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from steersman_installer import packing
+from steersman_installer import hostfacts, packing
 from steersman_installer.packing import Platform, Release
 from tests.vm import mirror
 from tests.vm.cache import cached, run
 from tests.vm.guest import PYTHON_VERSIONS
 
-PLATFORM = Platform(Platform.native().python, "aarch64")
+PLATFORM = Platform(hostfacts.pythons()[0], "aarch64")
 HOSTNAME = "arm"
 RELEASES = "opt/steersman/releases"
 DISK_SIZE = "16G"  # the file is sparse
@@ -82,7 +82,7 @@ def system() -> Path:
     """Return a directory with `kernel`, `initrd` and `disk.raw`."""
     suites = {python: suite for suite, python in PYTHON_VERSIONS.items()}
     if PLATFORM.python not in suites:
-        sys.exit(f"no Debian release has Python {PLATFORM.python}: create .venv with Python {' or '.join(suites)}")
+        sys.exit(f"no Debian release has Python {PLATFORM.python}: use a machine with Python {' or '.join(suites)}")
     suite = suites[PLATFORM.python]
     packages = [*SYSTEM_PACKAGES.split(), *STEERSMAN_PACKAGES.split()]
 
@@ -129,7 +129,8 @@ def _unpack(packages: Iterable[Path], root: Path) -> None:
 
 def _compile(root: Path, directory: Path) -> None:
     """Compile all modules that are valid. Some libraries have templates that are not."""
-    subprocess.run([sys.executable, "-m", "compileall", "-qq", "-s", root, "-p", "/", directory], check=False)
+    python = f"/usr/bin/python{PLATFORM.python}"
+    subprocess.run([python, "-m", "compileall", "-qq", "-s", root, "-p", "/", directory], check=False)
 
 
 def _add_kernel(root: Path, directory: Path) -> None:
