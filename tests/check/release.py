@@ -19,7 +19,8 @@ from tests.check.machine import ROOT, needs_root, source_files
 DURATIONS: Final = ROOT / "tests/durations.json"  # seconds for each module, without its unbounded tests
 MEASURED: Final = ROOT / "build/check/durations.json"  # seconds for each test, from the parts that ran in this clone
 SHORT_S: Final = 10  # DURATIONS leaves out shorter modules, and a new one counts as this long
-PART_S: Final = 3 * 25 * 60  # on two cores, a part has three workers. The other five minutes are for an uneven end.
+WORKER_S: Final = 25 * 60  # the other five minutes of a part are for an uneven end
+WORKERS: Final = 3  # of a part on two cores
 
 
 @cache
@@ -34,9 +35,9 @@ def seconds(module: str) -> int:
 def parts() -> list[list[str]]:
     from pytest_split.algorithms import Algorithms  # the set-up installs it
 
-    durations = {module: float(seconds(module)) for module in _modules()}
+    durations = {module: float(min(seconds(module), WORKER_S)) for module in _modules()}
     modules: list[Any] = [SimpleNamespace(nodeid=module) for module in durations]
-    count = math.ceil(sum(durations.values()) / PART_S)
+    count = math.ceil(sum(durations.values()) / (WORKERS * WORKER_S))
     groups = Algorithms.least_duration.value(count, modules, durations)
     return [[module.nodeid for module in group.selected] for group in groups]
 

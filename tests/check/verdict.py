@@ -32,6 +32,7 @@ class Verdict:
             self._ran.add(module)
         if str(report.outcome) == "rerun":
             self._retried[report.nodeid] = None
+            self._failed.pop(report.nodeid, None)  # a subtest reports its failure before the test is retried
         elif report.failed:
             self._failed[report.nodeid] = None
             if self._is_live and len(self._failed) <= PRINTED_FAILURES:

@@ -19,6 +19,12 @@ def test_no_module_is_longer_than_a_part():
     assert too_long == [], "divide these modules, or mark their longest tests as unbounded"
 
 
+def test_a_very_long_module_causes_no_empty_part(monkeypatch):
+    monkeypatch.setattr(release, "_modules", lambda: ["long.py", "short.py"])
+    monkeypatch.setattr(release, "_durations", lambda: {"long.py": 20_000})
+    assert release.parts() == [["long.py", "short.py"]]
+
+
 def test_recording_sums_the_tests_of_a_module_and_keeps_what_was_not_measured(monkeypatch):
     monkeypatch.setattr(release, "_modules", lambda: ["measured.py", "other.py", "short.py"])
     monkeypatch.setattr(release, "_durations", lambda: {"measured.py": 500, "other.py": 70, "deleted.py": 80})

@@ -75,5 +75,13 @@ def test_a_retry_keeps_the_lab_of_its_module_and_takes_it_down_once():
     assert Path("log").read_text() == "up down"
 
 
+@pytest.mark.release
+def test_a_subtest_that_fails_once_is_flaky():
+    result = retried("def test_it(subtests):\n    with subtests.test(): assert not is_first('it')")
+    assert result.returncode == 0, result.stdout
+    assert lines_with("flaky: ", result) == ["tests/unit/test_a.py::test_it"]
+    assert lines_with("failed: ", result) == []
+
+
 def test_only_tests_with_servers_are_retried():
     assert [step.name for step in tiers.merge([]) if "--reruns=1" in step.command] == ["servers"]
