@@ -170,7 +170,8 @@ def main() -> int:
                 os.environ["HOME"] = pwd.getpwuid(os.getuid()).pw_dir
         set_up(request)
         environment = os.environ | {IS_SET_UP: "1", "PATH": f"{programs}:{os.environ['PATH']}"}
-        os.execve(programs / "python", [programs / "python", "-m", "tests.check", *sys.argv[1:]], environment)
+        python = f"{programs}/python"
+        os.execve(python, [python, "-m", "tests.check", *sys.argv[1:]], environment)
     from tests.support.patience import GAUGE  # measures the machine while it is idle
 
     if not (request.list or request.record):
