@@ -138,6 +138,7 @@ COMMANDS: dict[str, Callable[[Project], None]] = {
 
 
 @pytest.mark.parametrize("first", COMMANDS)
+@pytest.mark.no_retry
 def test_commands_leave_the_directory_and_give_the_claim_a_volume(project: Project, first: str) -> None:
     following = random.Random(f"{SEED} {first}").choice(sorted(COMMANDS))
     for name in (first, following):

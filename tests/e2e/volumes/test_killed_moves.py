@@ -20,6 +20,7 @@ STRIDE = 7
 
 
 @pytest.mark.release
+@pytest.mark.no_retry
 @pytest.mark.parametrize("name", killedmoves.MOVES)
 def test_a_killed_move_loses_nothing_and_can_be_repeated(name: str, tmp_path: Path) -> None:
     report, kills = Report(), 0

@@ -243,6 +243,7 @@ def killing_after(frames: int):
     return on_frame
 
 
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.release
 async def test_generated_histories_restore_byte_for_byte(

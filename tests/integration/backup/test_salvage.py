@@ -132,6 +132,7 @@ def outside_damage(content: bytes, stream: Stream, destroyed: list[Piece]) -> se
     return {name.removeprefix("./") for name in intact}
 
 
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.sample(1)
 async def test_generated_damage_costs_only_the_files_that_it_touches(

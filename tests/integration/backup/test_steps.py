@@ -64,6 +64,7 @@ async def test_a_library_stays_incremental_after_a_reboot(
     assert describe(volume.restored_by_hand(backup_id)) == volume.expected[backup_id]
 
 
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.release
 async def test_the_copy_is_that_of_the_last_step_whatever_changes_between_steps(

@@ -74,6 +74,7 @@ def listed_files(root: Path) -> list[stamps.File]:
 
 
 @pytest.mark.parametrize(("has_list", "with_own_archive"), [(False, False), (True, True), (True, False)])
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.sample(2)
 def test_exactly_the_entries_outside_the_gaps_are_found(

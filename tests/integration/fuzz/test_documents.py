@@ -333,6 +333,7 @@ def run(scenario: Any) -> None:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["STRICT", "WARN", "IGNORE"])
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(data=st.data())
@@ -347,6 +348,7 @@ def test_documents_from_the_schemas_are_stored_or_refused(mode: str, data: Any) 
     run(scenario)
 
 
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(data=st.data(), good=st.sampled_from(GOOD), patch_type=st.sampled_from(["JSON", "MERGE", "STRATEGIC", "APPLY"]))
@@ -377,6 +379,7 @@ def test_patches_change_or_are_refused(data: Any, good: Any, patch_type: str) ->
     run(scenario)
 
 
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(data=st.data(), good=st.sampled_from(GOOD), subresource=st.sampled_from(["", "", "status", "scale", "finalize"]))
@@ -407,6 +410,7 @@ def damaged(draw: Any) -> bytes:
     return bytes(data)
 
 
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(

@@ -45,6 +45,7 @@ def texts(name: str) -> st.SearchStrategy[str]:
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("name", sorted(parsers.OF_TEXT.keys() - {"annotations"}))
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(data=st.data())
@@ -53,6 +54,7 @@ def test_text(name: str, data: st.DataObject) -> None:
 
 
 @pytest.mark.release
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(
@@ -80,6 +82,7 @@ def test_cel_values_that_double(start: str, growth: str, rounds: int, use: str) 
     within_budget(parsers.evaluate_cel, f"{start}{f'.map(a,{growth})' * rounds}.map(x,{use})")
 
 
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(st.lists(st.tuples(st.integers(0, len(parsers.ANNOTATIONS) - 1), texts("annotations")), max_size=6))
@@ -95,6 +98,7 @@ MESSAGES = st.recursive(
 )
 
 
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(MESSAGES, st.sampled_from([1, 1, 100]))
@@ -116,6 +120,7 @@ STREAM_OPENINGS = HEADER_BLOCKS.map(lambda block: _control_frame(1, 0, b"\0\0\0\
 FRAMES = st.builds(_control_frame, st.integers(0, 10), st.integers(0, 3), st.binary(max_size=24))
 
 
+@pytest.mark.no_retry
 @seed(depth.seed())
 @bounded
 @given(st.lists(STREAM_OPENINGS | FRAMES | st.binary(max_size=12), max_size=6))

@@ -242,6 +242,7 @@ def check_request(member: Any, method: str, path: str, body: bytes | None, heade
 
 
 @pytest.mark.release
+@pytest.mark.no_retry
 @seed(depth.seed())
 @settings(
     max_examples=max(REQUESTS // GROUP, 1),

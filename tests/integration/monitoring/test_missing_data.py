@@ -107,6 +107,7 @@ def play(directory: Path, rule: dict[str, Any], scenarios: list[Test], seed: int
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("name", [rule["alert"] for rule in alerts()])
+@pytest.mark.no_retry
 def test_a_gap_neither_ends_nor_starts_an_alert(tmp_path: Path, name: str) -> None:
     (rule,) = (rule for rule in alerts() if rule["alert"] == name)
     choices = random.Random(f"{SEED} {name}")

@@ -46,6 +46,7 @@ class Sites:
         return any((alert["labels"].get("site"), alert["status"]) == (site, status) for alert in alerts)
 
 
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_every_outage_has_a_message(tmp_path, seed):
     choices = random.Random(seed)

@@ -279,6 +279,7 @@ async def drain(store: LocalStore | EtcdStore, prefix: str, after: int) -> list[
     return events
 
 
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_the_same_operations_give_the_same_answers_and_events(etcd: EtcdServers, seed: int) -> None:
     address = etcd.address()

@@ -84,6 +84,7 @@ def complete(copy: Mirror) -> None:
     assert not copy.is_torn
 
 
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("kind", ["the test's disk", "tmpfs", "xfs", "btrfs"])
 @pytest.mark.release
@@ -205,6 +206,7 @@ def test_live_passes_are_repeated_while_they_shrink(costs: list[int], passes: in
     assert len(costs) - len(remaining) == passes
 
 
+@pytest.mark.no_retry
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("layout", ["directory", "ext4", "replicated"])
 @pytest.mark.parametrize("purpose", ["clone", "backup"])
