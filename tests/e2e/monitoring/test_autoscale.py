@@ -11,8 +11,6 @@ import pytest
 from tests.e2e.raised import ROOT, Lab, eventually, pod
 from tests.peers.kubectl.versions import found
 
-pytestmark = pytest.mark.release
-
 EXAMPLE = ROOT / "examples" / "autoscale"
 
 
@@ -28,6 +26,7 @@ def test_pods_follow_the_load_up_and_down(quick: Lab) -> None:
     eventually(lambda: len(quick.pods("default", "app=work")) == 1, "one pod without load")
 
 
+@pytest.mark.release
 def test_steer_autoscale_makes_an_autoscaler_as_kubectl_does(quick: Lab) -> None:
     quick.steer("apply", "-f", str(EXAMPLE / "load.yaml"))
     aims = ("--min", "2", "--max", "3", "--cpu", "70%", "--memory", "200")
@@ -44,6 +43,7 @@ def test_steer_autoscale_makes_an_autoscaler_as_kubectl_does(quick: Lab) -> None
     quick.steer("delete", "hpa", "visitors")
 
 
+@pytest.mark.release
 def test_kubectl_top_shows_what_pods_and_nodes_use(quick: Lab) -> None:
     quick.apply(pod("burner", "while :; do :; done", container={"resources": {"limits": {"cpu": "100m"}}}))
     quick.wait_ready("default", "burner")
