@@ -109,7 +109,7 @@ class Compiler(Context):
             return BOOL, closures.has(operand, key, null_is_absent=operand_type.null_is_absent)
         if tree.optional or through_optional:
             code = closures.optional_field(operand, key, convert, null_is_absent=operand_type.null_is_absent)
-            return field if field.kind == "optional" else types.optional_of(field), code
+            return types.optional_of(field), code
         if operand_type.kind == "dyn":
             return DYN, closures.dynamic_field(operand, key)
         return field, closures.field(operand, key, convert, null_is_absent=operand_type.null_is_absent)

@@ -40,6 +40,14 @@ EXCEPTIONS = {
             r"string_ext/format/.*(scientific notation|infinity support).*",
             r"string_ext/format/(list support for string|map support.*|dyntype support for (lists|maps))",
         ),
+        "Kubernetes refuses to order NaN": (r"comparisons/(lt|gt|lte|gte)_literal/not_\w+_nan\w*",),
+        "Kubernetes limits a duration to 292 years, as Go does": (
+            r"timestamps/duration_conversions/toString_duration_(max|min)",
+            r"timestamps/timestamp_arithmetic/(\w+_max_duration_\w+_time|\w+_duration_\w+_duration_(max|min))",
+        ),
+        "Steersman refuses a map literal with the keys 1 and true, which are one key in Python": (
+            r"sets_ext/\w+/maps_heterogeneous_keys",
+        ),
         "Kubernetes returns a value instead of an error": (
             r"fields/qualified_identifier_resolution/map_(key_float|key_null|value_repeat_key\w*)",
             r"optionals/optionals/map_(null_entry_no_such_key|present_key_invalid_field)",
@@ -67,4 +75,4 @@ def test_only_the_listed_cases_fail(repository: str) -> None:
             assert expected, f"no failing case matches {pattern}: remove the exception"
             for name in expected:
                 del failures[name]
-    assert failures == {}
+    assert not failures, "\n".join(f"{name}: {problem}" for name, problem in failures.items())

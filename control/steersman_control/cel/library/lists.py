@@ -29,6 +29,12 @@ from steersman_control.cel.values import NONE, EvaluationError, Optional, UInt, 
 # --- lists and sets ---
 
 
+def _range(count: int) -> list[int]:
+    if count < 0:
+        raise EvaluationError(f"lists.range: size must be non-negative, got {count}")
+    return list(range(count))
+
+
 def _sum(zero: Any, values: list[Any]) -> Any:
     total = zero
     for value in values:
@@ -117,7 +123,7 @@ add("flatten", (list_of(DYN), INT), list_of(DYN), _flatten, method=True, metered
 add("flatten", (list_of(DYN),), list_of(DYN), _flatten, method=True, metered=True, stored_only=True)
 method("first", (list_of(T),), optional_of(T), lambda values: Optional(True, values[0]) if values else NONE)
 method("last", (list_of(T),), optional_of(T), lambda values: Optional(True, values[-1]) if values else NONE)
-add("lists.range", (INT,), list_of(INT), lambda count: list(range(count)), sized=_charge_count)
+add("lists.range", (INT,), list_of(INT), _range, sized=_charge_count)
 
 
 def _contains_all(frame: list[Any], left: list[Any], right: list[Any]) -> bool:

@@ -58,7 +58,8 @@ def run(source: str, **variables: Any) -> Any:
         "self.list.map(x, x * 2) == [6, 2, 4] && self.list.filter(x, x > 1) == [3, 2] && self.list.map(x, x > 1, x) == [3, 2]",
         "self.list.exists_one(x, x == 3) && self.list.sum() == 6 && self.list.max() == 3 && !self.list.isSorted()",
         "self.list.sortBy(x, -x) == [3, 2, 1] && [{'n': 'b'}, {'n': 'a'}].sortBy(e, e.n)[0].n == 'a'",
-        "lists.range(3) == [0, 1, 2] && lists.range(-1) == [] && self.list.first().value() == 3",
+        "lists.range(3) == [0, 1, 2] && lists.range(0) == [] && self.list.first().value() == 3",
+        "{'a': optional.of(1)}.?a == optional.of(optional.of(1))",
         "self.list.last() == optional.of(2) && !self.list.filter(x, x > 9).first().hasValue()",
         "{'a': 1, 'b': 2}.transformMapEntry(k, v, {v: k}) == {1: 'a', 2: 'b'}",
         "['x', 'y'].transformMapEntry(i, v, i > 0, {v: i}) == {'y': 1}",
@@ -143,6 +144,7 @@ def test_leading_zeros_do_not_count_as_digits(literal: str) -> None:
         ("self.any.deep < 3", "no such overload"),
         ("self.name.matches('(')", "error parsing regexp"),
         ("duration('soon') == self.every", "invalid duration"),
+        ("lists.range(-1) == []", "size must be non-negative, got -1"),
         ("{1: 1, true: 2} == {}", "both a bool and the number"),
     ],
 )
