@@ -19,7 +19,12 @@ from tests.e2e.raised import ROOT
 OURS = ROOT / "monitoring" / "grafana" / "dashboards"
 HOME = "cluster"
 TIME_RANGE_S = 1800  # as the dashboards have it
-INTERVALS = {"__rate_interval": "1m", "__interval": "15s", "__range": f"{TIME_RANGE_S}s"}
+INTERVALS = {
+    "__rate_interval": "1m",
+    "__interval": "15s",
+    "__range": f"{TIME_RANGE_S}s",
+    "__range_s": str(TIME_RANGE_S),
+}
 ALARMING = ("red", "orange")
 
 
