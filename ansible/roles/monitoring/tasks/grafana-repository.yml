@@ -21,7 +21,8 @@
   rescue:
     - name: Note why the repository cannot be used
       ansible.builtin.set_fact:
-        monitoring_repository_problem: "{{ ansible_failed_result.stdout | default('') ~ ansible_failed_result.stderr | default(ansible_failed_result.msg, true) }}"
+        monitoring_repository_problem: >-
+          {{ ansible_failed_result.stdout | default('') ~ ansible_failed_result.stderr | default(ansible_failed_result.msg, true) }}
 
     - name: Remove the repository again
       ansible.builtin.file: { path: "{{ item }}", state: absent }
