@@ -27,6 +27,7 @@ import click
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from steersman._children import module_command
 from steersman.version import VERSION
 from steersman_common import strictpath
 from steersman_installer import formerlayout
@@ -233,7 +234,7 @@ def _is_needed(name: str, source: Path | zipfile.Path) -> bool:
 def _download_dependencies(site: Path, target: Platform, lock_file: Path) -> None:
     """Add the locked packages to `site`. Their markers are evaluated here, because pip would do that for this machine."""
     tags = [f"manylinux_2_{minor}" for minor in GLIBC_MINORS] + ["manylinux2014"]
-    pip: list[str] = [sys.executable, "-P", "-m", "pip", "download", "--quiet", "--disable-pip-version-check", "--no-deps"]
+    pip = module_command("pip", "download", "--quiet", "--disable-pip-version-check", "--no-deps")
     pip += ["--only-binary=:all:", f"--python-version={target.python}"]
     pip += [f"--platform={tag}_{target.architecture}" for tag in tags]
     with tempfile.TemporaryDirectory(dir=site.parent) as wheels:
@@ -315,7 +316,7 @@ def build(output: Path, target: Platform, source: Path | None = None) -> Release
             running = running_release()
             assemble(directory, running if target == running.platform else running.for_platform(target))
         if target.python == Platform.native().python:
-            run(sys.executable, "-P", "-m", "compileall", "-qq", "-j", "0", directory / "lib", check=False)
+            run(*module_command("compileall", "-qq", "-j", "0"), directory / "lib", check=False)
             (directory / COMPILED_FILE).touch()
         partial = output.with_name(f"{output.name}.{os.getpid()}.part")
         # Level 1 is a tenth larger, and takes a quarter of the time. GNU's format has no extended attributes.
