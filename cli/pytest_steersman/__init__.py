@@ -25,6 +25,15 @@ SWITCHES = "--steersman-lab=NAME or --steersman-kubeconfig=PATH"
 _reset_tests: set[pytest.Item] = set()  # the running test, once the cluster has been reset for it
 
 
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Keep pytest from rewriting the asserts of our packages, as it does for every package of a plug-in's distribution.
+
+    It would compile 900 modules again, and write bytecode that pip leaves behind. It has no public way to prevent that.
+    """
+    marked: set[str] = getattr(early_config.pluginmanager.rewrite_hook, "_must_rewrite", set())
+    marked -= {"steersman", *(f"steersman_{name}" for name in ("cli", "common", "control", "storage"))}
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("steersman", "the cluster of the fixture steersman_cluster")
     group.addoption("--steersman-lab", metavar="NAME", help="Use this running lab instead of a simulated cluster.")
