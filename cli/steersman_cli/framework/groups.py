@@ -163,7 +163,15 @@ class ExtensibleGroup(LazyGroup):
             return built_in
         for point in _entry_points(self.extensions):
             if point.name == name:
-                command: click.Command = point.load()
+                try:
+                    command: click.Command = point.load()
+                except ModuleNotFoundError as error:
+                    if error.name != point.module.partition(".")[0]:
+                        raise
+                    raise click.ClickException(
+                        f"the command `{name}` was installed from the module {point.module}, which no longer exists: "
+                        "install its package again. After `git pull` in a clone of Steersman, run `scripts/setup`"
+                    ) from None
                 return command
         return None
 
