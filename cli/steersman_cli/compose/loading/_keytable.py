@@ -6,9 +6,10 @@ missing here, because a newer docker-compose has added it, is refused too. A tes
 
 from __future__ import annotations
 
-from typing import Final, Literal, NamedTuple
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
-from steersman_common.pods.containeroptions import NamespaceKind
+if TYPE_CHECKING:  # `compose config` starts sooner without the views of pods
+    from steersman_common.pods.containeroptions import NamespaceKind
 
 # The keys with which a service can join a namespace of another service.
 NAMESPACE_KEYS: Final[dict[NamespaceKind, str]] = {"network": "network_mode", "ipc": "ipc", "pid": "pid"}

@@ -66,7 +66,7 @@ class DockerCompose:
     def unresolved_yaml(self) -> str:
         """Return the services of all profiles, and unused resources too, as YAML. Only that format has the `x-` keys.
 
-        Raises ValueError if the project is beyond the limits. Call this first, because only docker-compose knows all files.
+        Raises ValueError if the project is beyond the limits. Call this first if only docker-compose knows all files.
         """
         _limits.check_text(self.stdin, "standard input")
         text = self._run("--profile=*", "--all-resources", "config", "--format", "yaml", *UNRESOLVED)

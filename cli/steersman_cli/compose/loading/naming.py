@@ -1,4 +1,4 @@
-"""Finds a project's files and its name as docker-compose does, without running it.
+"""Finds a project's files, their keys and its name as docker-compose does, without running it.
 
 That saves most of the time of `ps`, and works although a variable or an `env_file` of the project is missing.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -21,13 +21,15 @@ _NAME_VARIABLE: Final = "COMPOSE_PROJECT_NAME"
 # The variables that choose other files, which may have another name.
 _ENV_FILE_VARIABLES: Final = ("COMPOSE_ENV_FILES", "COMPOSE_DISABLE_ENV_FILE")
 _FILE_VARIABLES: Final = ("COMPOSE_FILE", *_ENV_FILE_VARIABLES)
+_FILE_KEYS: Final = ("include", "extends")
+_MERGE_TAGS: Final = ("!reset", "!override")
 _VALID_NAME: Final = re.compile(r"[a-z0-9][a-z0-9_-]*")
 _NAME_SETTING: Final = re.compile(rf"(?:export )?{_NAME_VARIABLE}=(?P<quote>[\"']?)(?P<name>[a-z0-9_-]+)(?P=quote)")
 _MAX_BYTES: Final = 1 << 20  # a larger file is left to the loader, which has the limits and their errors
 
 
 class _UnclearError(Exception):
-    """Only docker-compose can tell the name."""
+    """Only docker-compose can tell."""
 
 
 def default_files() -> tuple[Path, ...]:
@@ -53,6 +55,32 @@ def literal_name(files: Sequence[Path], name: str, env_files: Sequence[Path]) ->
     except (_UnclearError, OSError, ValueError, yaml.YAMLError):
         return None
     return name if _VALID_NAME.fullmatch(name) else None
+
+
+def literal_words(files: Sequence[Path], env_files: Sequence[Path]) -> set[str] | None:
+    """Return the keys and values in a project's files, or None if docker-compose may read other files too."""
+    words: set[str] = set()
+    try:
+        for file in files or _certain_default_files(env_files):
+            for event in _events(file):
+                if not isinstance(event, yaml.ScalarEvent):
+                    continue
+                if event.tag not in (None, *_MERGE_TAGS):  # such as !!binary
+                    raise _UnclearError
+                words.add(event.value)
+    except (_UnclearError, OSError, ValueError, yaml.YAMLError):
+        return None
+    return words if words.isdisjoint(_FILE_KEYS) else None
+
+
+def _certain_default_files(env_files: Sequence[Path]) -> Sequence[Path]:
+    files = default_files()
+    if not files or any(variable in os.environ for variable in _ENV_FILE_VARIABLES):
+        raise _UnclearError
+    for file in (*env_files, Path(".env"), files[0].parent / ".env"):
+        if file.exists():
+            _name_settings(file)  # raises _UnclearError if it chooses files
+    return files
 
 
 def may_have_context(files: Sequence[Path]) -> bool:
@@ -102,7 +130,7 @@ def _declared_name(file: Path) -> str | None:
     """Return a Compose file's top-level `name`. This reads events, so it expands no aliases."""
     top_level: list[str | None] = []  # keys and values in turn; None for anything but a scalar
     depth = 0
-    for event in yaml.parse(_text_of(file), Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
+    for event in _events(file):
         if depth == 1 and isinstance(event, yaml.NodeEvent):
             top_level.append(event.value if isinstance(event, yaml.ScalarEvent) and event.tag is None else None)
         if isinstance(event, yaml.CollectionStartEvent):
@@ -113,6 +141,11 @@ def _declared_name(file: Path) -> str | None:
     if "<<" in values or None in values or values.get("name", "") in (None, "null"):
         raise _UnclearError
     return values.get("name")
+
+
+def _events(file: Path) -> Iterator[yaml.Event]:
+    events: Iterator[yaml.Event] = yaml.parse(_text_of(file), Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader))
+    return events
 
 
 def _text_of(file: Path) -> str:

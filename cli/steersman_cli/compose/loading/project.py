@@ -8,13 +8,15 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from steersman_cli.compose.loading import _derived, _keytable, _limits, _runner, _sources, _uncloud, naming
-from steersman_common.pods.containeroptions import NamespaceKind
 from steersman_common.text import terminal
+
+if TYPE_CHECKING:  # `compose config` starts sooner without the views of pods
+    from steersman_common.pods.containeroptions import NamespaceKind
 
 RESTART_POLICY = "no|always|unless-stopped|on-failure(:[0-9]+)?"
 RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
@@ -197,10 +199,14 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
     included = tuple(file for file in _limits.check_files(files) if file not in files)
     for env_file in compose.env_files or _default_env_files(files):
         _warn(_sources.check_env_file(env_file))
+    unresolved_yaml = cache(compose.unresolved_yaml)
     try:
-        text = compose.unresolved_yaml()
+        # Each run of docker-compose takes long, so it runs only for what the files may have.
+        words = naming.literal_words(compose.files, compose.env_files)
+        needs_yaml = words is None or not words.isdisjoint((*_EXTENSION_KEYS, "jobs"))
+        text = unresolved_yaml() if needs_yaml else "\n".join(words or ())
         unresolved: dict[str, Any] = {}
-        if any(key in text for key in _UNRESOLVED_KEYS):  # each run of docker-compose takes long
+        if any(key in text for key in _UNRESOLVED_KEYS):
             unresolved = _definitions(compose.config(["*"], _runner.UNRESOLVED))
         profiles = _enabled_profiles(profiles, named, unresolved)
         document = compose.config(profiles, warn=True)
@@ -211,7 +217,7 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
     active = _definitions(document)
     _check_env_files(unresolved[name] for name in active if name in unresolved)
     inactive = {name: service for name, service in unresolved.items() if name not in active}
-    if any(key in text for key in _EXTENSION_KEYS):
+    if needs_yaml and any(key in text for key in _EXTENSION_KEYS):
         for name, definition in _definitions(_runner.parsed(text)).items():
             keys: dict[str, Any] = {key: definition[key] for key in _EXTENSION_KEYS if key in definition}
             (active if name in active else inactive)[name].update(keys)
@@ -220,8 +226,8 @@ def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequen
         project = _expanded(project, named, lambda services: compose.config_with(services, files, profiles))
     except _uncloud.DefinitionError as error:
         raise ProjectError(_at(project.line(*error.path), str(error))) from None
-    _add_login_secrets(project.document, project.all_services.values(), text)
-    return _with_secret_values(project, text, compose)
+    _add_login_secrets(project.document, project.all_services.values(), unresolved_yaml)
+    return _with_secret_values(project, unresolved_yaml, compose)
 
 
 def _definitions(document: dict[str, Any]) -> dict[str, dict[str, Any]]:
@@ -245,23 +251,27 @@ def _expanded(project: Project, named: Sequence[str], resolve: Callable[[dict[st
     return replace(project, document=document, inactive=inactive)
 
 
-def _with_secret_values(project: Project, unresolved_yaml: str, compose: _runner.DockerCompose) -> Project:
+def _with_secret_values(
+    project: Project, unresolved_yaml: Callable[[], str], compose: _runner.DockerCompose
+) -> Project:
     """Resolve Uncloud's `secret://`. The document lacks the secrets that no service mounts. Raises ValueError."""
     if not any(any(_uncloud.secret_references(service)) for service in project.services.values()):
         return project
-    secrets = _runner.parsed(unresolved_yaml).get("secrets") or {}
+    secrets = _runner.parsed(unresolved_yaml()).get("secrets") or {}
     names = [secret["environment"] for secret in secrets.values() if "environment" in secret]
     variables = compose.variables(names, project.files)
     services = {name: _uncloud.with_secret_values(each, secrets, variables) for name, each in project.services.items()}
     return replace(project, document=project.document | {"services": services})
 
 
-def _add_login_secrets(document: dict[str, Any], services: Iterable[dict[str, Any]], unresolved_yaml: str) -> None:
+def _add_login_secrets(
+    document: dict[str, Any], services: Iterable[dict[str, Any]], unresolved_yaml: Callable[[], str]
+) -> None:
     """Add the secrets that a `login` in `x-ports` names. The document lacks those that no service mounts."""
     lists = [service[PORTS_KEY] for service in services if isinstance(service.get(PORTS_KEY), list)]
     logins = [entry["login"] for entries in lists for entry in entries if isinstance(entry, dict) and "login" in entry]
     if logins:
-        secrets = _runner.parsed(unresolved_yaml).get("secrets") or {}
+        secrets = _runner.parsed(unresolved_yaml()).get("secrets") or {}
         named = {name: secret for name, secret in secrets.items() if name in logins}
         document["secrets"] = named | (document.get("secrets") or {})
 

@@ -77,3 +77,9 @@ def test_a_directory_that_was_entered_through_a_link_is_left_to_docker_compose(d
 def test_the_name_needs_no_variable_of_the_services(directory):
     (directory / "compose.yaml").write_text("services: {web: {image: '${TAG:?}', env_file: missing}}")
     assert naming.literal_name((), "", ()) == "myshop2"
+
+
+def test_a_file_that_an_env_file_chooses_is_left_to_docker_compose(directory):
+    assert naming.literal_words((), ()) == {"services", "web", "image", "x", "environment", "name", "inner"}
+    (directory / ".env").write_text("COMPOSE_FILE=sub/c.yaml")
+    assert naming.literal_words((), ()) is None
