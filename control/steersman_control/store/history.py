@@ -9,6 +9,7 @@ from __future__ import annotations
 import datetime as dt
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
+from itertools import chain
 
 import msgspec
 
@@ -52,6 +53,11 @@ class History:
     def range(self, prefix: str, revision: int = 0, *, limit: int = 0, after: str = "") -> Range:
         """The keys under a prefix at a revision, in order. Raises CompactedError, FutureRevisionError."""
         return self._state.range(prefix, revision=revision, limit=limit, after=after)
+
+    def written_keys(self, prefix: str, after: int, until: int) -> set[str]:
+        """Return the keys under a prefix that the revisions after `after`, up to `until`, wrote. Raises CompactedError."""
+        versions = chain.from_iterable(self._state.changes(after, until - after))
+        return {version.kv.key for version in versions if version.kv.key.startswith(prefix)}
 
     def cause_of(self, revision: int) -> tuple[Cause, dt.datetime, tuple[str, ...]]:
         """Return a revision's cause, its time, and the keys that it changed.

@@ -14,6 +14,7 @@ from steersman_common.wellknown import NO_PROVISIONER
 from steersman_control.insight.health.cluster import Cluster
 from steersman_control.insight.health.relations import users_of
 from steersman_control.insight.health.result import HEALTHY, Health, Reason, waiting, wrong
+from steersman_control.insight.health.volumeindex import VolumeIndex
 from steersman_control.scheduler.volumes import WAIT, class_of, incompatible, other_class, unfit
 
 FAILURES: Final = ("ProvisioningFailed", "CopyFailed")  # reasons of events
@@ -67,9 +68,23 @@ def _of_unbound(claim: PersistentVolumeClaim, cluster: Cluster) -> Health:
 
 def _may_have_match(claim: PersistentVolumeClaim, cluster: Cluster) -> bool:
     """The binder takes a matching volume at once, so a user who may not list volumes can assume that there is none."""
-    return any(
-        _is_free_for(volume, claim) and not unfit(volume, claim) for volume in cluster.objects.list(PersistentVolume)
-    )
+    unclaimed, reserved = cluster.shared(_volumes)
+    own = reserved.get((claim.namespace, claim.name), ())
+    if any(_is_free_for(volume, claim) and not unfit(volume, claim) for volume in own):
+        return True
+    return unclaimed.last_fitting(claim) is not None
+
+
+def _volumes(cluster: Cluster) -> tuple[VolumeIndex, dict[tuple[str, str], list[PersistentVolume]]]:
+    """Return the volumes that are free for any claim, and the reserved ones by their claim's namespace and name."""
+    unclaimed = []
+    reserved: dict[tuple[str, str], list[PersistentVolume]] = {}
+    for volume in cluster.objects.list(PersistentVolume):
+        if (owner := volume.spec.claim_ref) is not None:
+            reserved.setdefault((owner.namespace, owner.name), []).append(volume)
+        elif volume.status.phase != "Released":
+            unclaimed.append(volume)
+    return VolumeIndex(unclaimed), reserved
 
 
 def _is_free_for(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:

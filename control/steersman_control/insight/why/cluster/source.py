@@ -88,6 +88,18 @@ class StateSource:
         prefix = resource.namespace_prefix(namespace)
         return self._history.range(prefix, self.revision, limit=PAGE, after=after).kvs
 
+    def differences(self, resource: Resource, namespace: str, later: int) -> Mapping[str, KeyValue | None] | None:
+        """Return the objects that differ at a `later` revision, as they are at this one, by key.
+
+        The result is None if the objects must be listed instead.
+        """
+        self._require("list", resource, namespace)
+        is_visible = self.revision >= self._first_visible("list", resource, namespace, "")
+        if not is_visible or later - self.revision > REVISIONS_PER_SEARCH:
+            return None
+        keys = self._history.written_keys(resource.namespace_prefix(namespace), self.revision, later)
+        return {key: self._history.get(key, self.revision) for key in keys} if len(keys) <= PAGE else None
+
     def search_page(self, resource: Resource, markers: Sequence[bytes], after: str) -> tuple[str, Sequence[KeyValue]]:
         """Search one page of all namespaces for objects that contain a marker, and that the caller may get or list.
 
@@ -154,6 +166,9 @@ class LoopSource:
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
         return self._call_in_loop(self._source.page, resource, namespace, after)
+
+    def differences(self, resource: Resource, namespace: str, later: int) -> Mapping[str, KeyValue | None] | None:
+        return self._call_in_loop(self._source.differences, resource, namespace, later)
 
     def search_page(self, resource: Resource, markers: Sequence[bytes], after: str) -> tuple[str, Sequence[KeyValue]]:
         return self._call_in_loop(self._source.search_page, resource, markers, after)

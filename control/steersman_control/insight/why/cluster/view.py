@@ -8,7 +8,7 @@ so that an inconclusive answer can list them.
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial, wraps
 from itertools import takewhile
 from typing import Any, Concatenate, Final, NamedTuple, ParamSpec, TypeVar, cast, overload
@@ -52,6 +52,13 @@ class _Labelled(msgspec.Struct):
 
 
 _LABELLED: Final = msgspec.json.Decoder(_Labelled)
+
+
+class _Index(NamedTuple):
+    """The objects of a kind by their labels. With `changed`, it has only those keys, and a later view has the others."""
+
+    objects: LabelIndex[KeyValue]
+    changed: Container[str] | None
 
 
 class UndoEffects(NamedTuple):
@@ -111,7 +118,8 @@ class View:
         self._values: dict[str, KeyValue | None] = {}
         self._pages: dict[tuple[str, str, str], Sequence[KeyValue]] = {}
         self._label_keys: dict[tuple[str, str, str], Sequence[str] | None] = {}
-        self._label_indexes: dict[tuple[str, str], LabelIndex[KeyValue]] = {}
+        self._label_indexes: dict[tuple[str, str], _Index] = {}
+        self._later: View | None = None  # the view from which this one looks back
         self._events: dict[str, dict[str, list[Event]]] = {}  # by namespace and UID; replaces a missing index
         self._lists: dict[tuple[type[KubeObject], str, Selector | None], Sequence[KubeObject]] = {}
 
@@ -120,6 +128,8 @@ class View:
         view = View(self._source.at(revision), self._registry, self.now)
         view.looked_at = self.looked_at
         view.hidden = self.hidden
+        if revision < self.revision:
+            view._later = self
         return view
 
     def close(self) -> None:
@@ -180,12 +190,28 @@ class View:
         indexed = [self._labelled(resource, namespace, f"{key}={value}") for key, value in labels.items()]
         if all(keys is not None for keys in indexed):
             return self._load_all(resource, namespace, min((keys or () for keys in indexed), key=len))
+        return self.with_labels(resource, namespace, labels)
+
+    def with_labels(self, resource: Resource, namespace: str, labels: Mapping[str, str]) -> Sequence[KeyValue]:
+        """Return the objects with these labels, without the store's index.
+
+        One answer may look back to many revisions. Each of those views reads only the objects that have changed since.
+        """
         if (scope := (resource.qualified, namespace)) not in self._label_indexes:
-            stored = self._load_all(resource, namespace, None)
-            self._label_indexes[scope] = LabelIndex(
-                (_LABELLED.decode(kv.value).metadata.labels or {}, kv) for kv in stored
-            )
-        return self._label_indexes[scope].with_all(labels)
+            self._label_indexes[scope] = self._index(resource, namespace)
+        index, changed = self._label_indexes[scope]
+        if changed is None or self._later is None:
+            return index.with_all(labels)
+        unchanged = [kv for kv in self._later.with_labels(resource, namespace, labels) if kv.key not in changed]
+        return sorted((*unchanged, *index.with_all(labels)), key=lambda kv: kv.key)
+
+    def _index(self, resource: Resource, namespace: str) -> _Index:
+        changed = None
+        if self._later is not None:
+            read = partial(self._source.differences, resource, namespace, self._later.revision)
+            changed = self._tracked_read(resource, read, None)
+        stored = self._load_all(resource, namespace, None) if changed is None else filter(None, changed.values())
+        return _Index(LabelIndex((_LABELLED.decode(kv.value).metadata.labels or {}, kv) for kv in stored), changed)
 
     def _labelled(self, resource: Resource, namespace: str, label: str) -> Sequence[str] | None:
         """Return the keys of the objects with a label, or None without an index."""

@@ -107,6 +107,21 @@ def with_small_volume(world, name):
     with_claim("")(world, name)
 
 
+def with_own_request(phase, size):
+    """Add an unused volume, and a claim whose size differs from that of the others."""
+
+    def add(world, name):
+        put_volume(world, name, size, phase)
+        put_claim(world, name, "", resources={"requests": {"storage": f"{int(name[-3:], 36) + 2000}Ki"}})
+
+    return add
+
+
+def with_own_selector(world, name):
+    put_volume(world, name, "1Gi", "Available")
+    put_claim(world, name, "", selector={"matchLabels": {"disk": name}})
+
+
 def with_bound_claim(world, name):
     put_volume(world, name, "1Gi", "Bound")
     put_claim(world, name, "", "Bound", volumeName=name)
@@ -192,6 +207,9 @@ APPLICATIONS = {
     "claim without a provisioner": with_claim("late"),
     "mistyped claim": with_claim("late", mistyped),
     "too small volume": with_small_volume,
+    "too small volumes for each claim": with_own_request("Available", "1Mi"),
+    "released volume": with_own_request("Released", "1Gi"),
+    "claim with a selector": with_own_selector,
     "disruption budget": with_budget,
     "autoscaler": with_autoscaler(str),
     "mistyped target": with_autoscaler(mistyped),

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final
-
-import msgspec
+from typing import Final, NamedTuple
 
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.volumes import failover
@@ -13,6 +11,7 @@ from steersman_common.volumes.data import RESTORING, unfinished_restore_advice
 from steersman_common.wellknown import NO_PROVISIONER
 from steersman_control.controllers.workloads.statefulset_pods import is_claim_of
 from steersman_control.insight.health.relations import users_of
+from steersman_control.insight.health.volumeindex import VolumeIndex
 from steersman_control.insight.ref import Ref
 from steersman_control.insight.why.cause import Cause, quoted
 from steersman_control.insight.why.clues import graph
@@ -211,19 +210,27 @@ def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | N
 
 
 def _most_telling_volume(view: View, claim: PersistentVolumeClaim) -> PersistentVolume | None:
-    """Return a Released volume that matches, or else an unused one that does not. None if a volume can still bind.
+    """Return a Released volume that matches, or else an unused one that does not. None if a volume can still bind."""
+    unused = _unused_volumes(view, class_of(claim))
+    if unused.may_bind.last_fitting(claim) is not None:
+        return None
+    return unused.released.last_fitting(claim) or unused.first
 
-    Claims with the same request share the answer, so each of them is not compared with every volume.
-    """
-    request = _most_telling_volume, class_of(claim), msgspec.json.encode(claim.spec)
-    if request not in view.results:
-        of_class = _volumes_by_class(view).get(class_of(claim), ())
-        unused = [volume for volume in of_class if volume.status.phase != "Bound"]
-        matching = [volume for volume in unused if not unfit(volume, claim)]
-        may_bind = any(volume.status.phase != "Released" for volume in matching)
-        view.results[request] = None if may_bind else next(iter(matching[-1:] or unused), None)
-    chosen: PersistentVolume | None = view.results[request]
-    return chosen
+
+class _Unused(NamedTuple):
+    may_bind: VolumeIndex
+    released: VolumeIndex
+    first: PersistentVolume | None
+
+
+@per_view
+def _unused_volumes(view: View, class_name: str) -> _Unused:
+    unused = [volume for volume in _volumes_by_class(view).get(class_name, ()) if volume.status.phase != "Bound"]
+    return _Unused(
+        VolumeIndex([volume for volume in unused if volume.status.phase != "Released"]),
+        VolumeIndex([volume for volume in unused if volume.status.phase == "Released"]),
+        next(iter(unused), None),
+    )
 
 
 @per_view
