@@ -6,9 +6,12 @@ The entry-point group `steersman.commands` adds commands to `steer`, and `steers
 
 from __future__ import annotations
 
+import gc
+import sys
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from importlib import import_module
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -46,6 +49,18 @@ def _with_full_summaries(command: click.Command) -> click.Command:
         for subcommand in command.commands.values():
             _with_full_summaries(subcommand)
     return command
+
+
+def _import_for_good(name: str) -> ModuleType:
+    """Import a module, and keep the garbage collector from searching its objects, which live until exit."""
+    if name in sys.modules or not gc.isenabled():
+        return import_module(name)
+    gc.disable()
+    try:
+        return import_module(name)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 class CommandWithTables(click.Command):
@@ -97,7 +112,7 @@ class LazyGroup(click.Group):
     def _load(self, ctx: click.Context, name: str) -> click.Command | None:
         if name not in self._modules:
             return super().get_command(ctx, name)
-        module = import_module(f"steersman_cli.commands.{self._modules[name]}")
+        module = _import_for_good(f"steersman_cli.commands.{self._modules[name]}")
         attribute = name.replace("-", "_")
         command: click.Command = getattr(module, attribute, None) or getattr(module, f"{attribute}_")
         return command
