@@ -93,3 +93,32 @@ def test_compose_logs_does_without_the_conversion(kubeconfig: Path, tmp_path: Pa
     modules = imports_of(f"--kubeconfig {kubeconfig} compose -p shop logs", tmp_path)
 
     assert not modules & {"steersman_cli.compose.conversion.convert", "steersman_cli.compose.releases.running"}
+
+
+@pytest.fixture
+def compose_file(tmp_path: Path) -> Path:
+    file = tmp_path / "compose.yaml"
+    file.write_text("services: {web: {image: web}}")
+    return file
+
+
+@pytest.mark.parametrize("command", ["version", "config"])
+def test_compose_commands_without_a_cluster_import_no_views(command: str, compose_file: Path, tmp_path: Path) -> None:
+    modules = imports_of(f"compose -f {compose_file} -p shop {command}", tmp_path)
+
+    assert not modules & {"steersman.types.core", "steersman_cli.compose.conversion", "steersman_cli.compose.releases"}
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
+def test_compose_rm_imports_neither_the_conversion_nor_the_registry(
+    kubeconfig: Path, compose_file: Path, tmp_path: Path
+) -> None:
+    modules = imports_of(f"--kubeconfig {kubeconfig} compose -f {compose_file} -p shop rm --force", tmp_path)
+
+    assert not modules & {"steersman_cli.compose.conversion.notes", "http.client"}
+
+
+def test_image_list_imports_no_builder(kubeconfig: Path, tmp_path: Path) -> None:
+    modules = imports_of(f"--kubeconfig {kubeconfig} image list", tmp_path)
+
+    assert not modules & {"steersman_cli.images.buildah", "steersman_cli.images.dockerfile"}

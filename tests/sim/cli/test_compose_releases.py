@@ -6,7 +6,7 @@ import random
 import pytest
 
 from steersman_cli.commands.apps.compose import starting
-from steersman_cli.compose.conversion.networking import address_name
+from steersman_cli.compose.conversion._names import address_name
 from steersman_cli.compose.releases import _publication, _records
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import ProjectRunner

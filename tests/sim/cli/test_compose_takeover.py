@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from steersman import streams
+from steersman_cli.compose.conversion._names import address_name
 from steersman_cli.compose.conversion.convert import convert
-from steersman_cli.compose.conversion.networking import address_name
 from steersman_cli.compose.loading.project import load
 from steersman_cli.compose.releases import _namespace, _takeover
 from steersman_cli.compose.releases._waiting import StartError

@@ -19,7 +19,7 @@ from typing import Final
 from steersman.document import Document
 from steersman_cli.compose.conversion import _binds
 from steersman_common.annotations import RESTORED_CLAIM
-from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE
+from steersman_common.pods.compose import COMPOSE_PROJECT, COMPOSE_SERVICE, PLACEMENT_PREFIX
 from steersman_common.wellknown import MANAGED_BY_LABEL
 
 PROJECT: Final = COMPOSE_PROJECT  # label of every object of a project
@@ -147,6 +147,24 @@ def volumes_of(claim: Document) -> set[str]:
 def is_implicit(claim: Document) -> bool:
     """Whether a claim holds an anonymous volume or a bind mount."""
     return not claim["metadata"].get("annotations", {}).keys().isdisjoint((_binds.ANONYMOUS, _binds.BIND_SOURCE))
+
+
+def placement_claims(spec: Document) -> set[str]:
+    """Return the claims that a pod's spec names only to place them. Its containers cannot reach their data."""
+    attached: set[str] = set()
+    for key in ("initContainers", "containers", "ephemeralContainers"):
+        for container in spec.get(key) or ():
+            uses = (*container.get("volumeMounts", ()), *container.get("volumeDevices", ()))
+            attached.update(use["name"] for use in uses)
+    placed, used = set(), set()
+    for volume in spec.get("volumes", ()):
+        if "persistentVolumeClaim" not in volume:
+            continue
+        if volume["name"].startswith(PLACEMENT_PREFIX) and volume["name"] not in attached:
+            placed.add(volume["persistentVolumeClaim"]["claimName"])
+        else:
+            used.add(volume["persistentVolumeClaim"]["claimName"])
+    return placed - used
 
 
 def dotted_name(text: str) -> str:

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
-from steersman.document import Document
 from steersman_cli.compose.conversion import _groups, _nodechoice
 from steersman_cli.compose.conversion._binds import ANONYMOUS
 from steersman_cli.compose.conversion._podstorage import PodStorage
@@ -87,24 +86,6 @@ def _spread_ties(
     for name, node in [(name, pod.node) for name, pod in mounted.items() if pod.node is not None]:
         for other in groups[name] & mounted.keys():
             mounted[other].node = mounted[other].node or node
-
-
-def placement_claims(spec: Document) -> set[str]:
-    """Return the claims that a pod's spec names only to place them. Its containers cannot reach their data."""
-    attached: set[str] = set()
-    for key in ("initContainers", "containers", "ephemeralContainers"):
-        for container in spec.get(key) or ():
-            uses = (*container.get("volumeMounts", ()), *container.get("volumeDevices", ()))
-            attached.update(use["name"] for use in uses)
-    placed, used = set(), set()
-    for volume in spec.get("volumes", ()):
-        if "persistentVolumeClaim" not in volume:
-            continue
-        if volume["name"].startswith(PLACEMENT_PREFIX) and volume["name"] not in attached:
-            placed.add(volume["persistentVolumeClaim"]["claimName"])
-        else:
-            used.add(volume["persistentVolumeClaim"]["claimName"])
-    return placed - used
 
 
 def _mounted_claims(pod: PodStorage) -> set[str]:

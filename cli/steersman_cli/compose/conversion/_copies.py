@@ -16,12 +16,13 @@ from pathlib import Path
 from typing import Final
 
 from steersman.document import Document
+from steersman_cli.compose.conversion._names import FILE_KEY
 from steersman_cli.compose.loading.project import ProjectError
 from steersman_common.pods.containeroptions import FileAccess
 
 MAX_BYTES: Final = 1 << 20  # what fits into a ConfigMap
 MAX_ENTRIES: Final = 500  # of a directory. The pod template lists each, and is stored in an annotation too
-FILE_KEY: Final = "content"  # the key of a single file, and the subPath of every copy
+
 DEFAULT_MODE: Final = 0o644  # Kubernetes'
 _TOP: Final = "."
 

@@ -21,9 +21,10 @@ from typing import Final
 
 from steersman.document import Document
 from steersman_cli.compose.conversion import _ingresses, _isolation, _logins, _xports
-from steersman_cli.compose.conversion._claims import SERVICE, object_name
+from steersman_cli.compose.conversion._claims import SERVICE
 from steersman_cli.compose.conversion._ingresses import INGRESS_PREFIX
 from steersman_cli.compose.conversion._isolation import Labelled
+from steersman_cli.compose.conversion._names import backend_name
 from steersman_cli.compose.conversion._xports import Host
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_cli.compose.loading.project import CADDY_KEY, PORTS_KEY, Project
@@ -31,7 +32,6 @@ from steersman_common.annotations import ACME_ENABLED
 from steersman_common.components.ingressclass import CLASS
 from steersman_common.network.holding import HOLD_REQUESTS
 from steersman_common.network.ingressproxy import POD_LABELS
-from steersman_common.pods.compose import HOSTS_SUFFIX
 from steersman_common.wellknown import FORCE_SSL_REDIRECT, NAMESPACE_NAME_LABEL
 
 _PROXIES: Final = {
@@ -201,19 +201,6 @@ def _obstacle(project: Project, name: str) -> str | None:
     return None
 
 
-def backend_name(service: str) -> str:
-    """The name of the Service and the NetworkPolicy behind a service's hosts."""
-    return f"{object_name(service)[:55].rstrip('-')}{HOSTS_SUFFIX}"
-
-
-def host_of(ingress: Document) -> str:
-    return str(ingress["metadata"]["name"]).removeprefix(INGRESS_PREFIX)
-
-
-def secret_of(host: str) -> str:
-    return f"{host}-tls"
-
-
 def objects(name: str, hosts: list[Host], selector: Document, labelled: Labelled, *, isolated: bool) -> list[Document]:
     """Build the Service, the policy that admits the proxies if the service is `isolated`, and its shares of Ingresses."""
     if not hosts:
@@ -238,7 +225,7 @@ def _ingress(name: str, host: Host, labelled: Labelled) -> Document:
     path = {"path": host.path, "pathType": "Prefix", "backend": backend}
     ingress["spec"] = {
         "ingressClassName": CLASS,  # another controller would ignore the redirect
-        "tls": [{"hosts": [host.name], "secretName": secret_of(host.name)}],
+        "tls": [{"hosts": [host.name], "secretName": _ingresses.secret_of(host.name)}],
         "rules": [{"host": host.name, "http": {"paths": [path]}}],
     }
     login = _logins.secret_name(host.login) if host.login else None

@@ -71,6 +71,14 @@ def login_secrets(documents: Iterable[Document]) -> set[tuple[str, str]]:
     return {("Secret", login) for login in logins if login}
 
 
+def host_of(ingress: Document) -> str:
+    return str(ingress["metadata"]["name"]).removeprefix(INGRESS_PREFIX)
+
+
+def secret_of(host: str) -> str:
+    return f"{host}-tls"
+
+
 def is_host(ingress: Document) -> bool:
     """Whether an Ingress of a project has the name and the marks that `x-ports` gives."""
     metadata = ingress["metadata"]

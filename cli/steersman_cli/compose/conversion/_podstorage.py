@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from steersman.document import Document
-from steersman_cli.compose.conversion._copies import FILE_KEY, Copy
+from steersman_cli.compose.conversion._copies import Copy
+from steersman_cli.compose.conversion._names import FILE_KEY
 from steersman_common.pods.containeroptions import FileAccess
 
 

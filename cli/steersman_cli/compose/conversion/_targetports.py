@@ -10,7 +10,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _binds, _portnames, networking
+from steersman_cli.compose.conversion import _binds, _portnames
+from steersman_cli.compose.conversion._names import published_name
 from steersman_cli.compose.conversion._xports import Host
 
 MAX_NAMED_PORTS: Final = 32  # more come from a range, which would only bloat the pod
@@ -31,7 +32,7 @@ def name_targets(service: str, parts: Iterable[Document], hosts: Sequence[Host])
         for port in part["spec"]["ports"]:
             protocol = port.get("protocol", "TCP")
             number = port.get("targetPort", port["port"])
-            if part["metadata"]["name"] == networking.published_name(service):
+            if part["metadata"]["name"] == published_name(service):
                 name = f"{protocol.lower()}-{port['port']}"
                 port["name"] += f"{_portnames.BEFORE_NUMBER}{number}"
             elif len(first_hosts) == 1:

@@ -9,9 +9,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _binds, _isolation
+from steersman_cli.compose.conversion import _isolation
 from steersman_cli.compose.conversion._claims import object_name
 from steersman_cli.compose.conversion._isolation import Labelled
+from steersman_cli.compose.conversion._names import address_name, published_name
 from steersman_cli.compose.conversion.notes import Notes
 from steersman_common.network.virtualaddresses import ADDRESS_OF, PLACEHOLDER_PORT
 from steersman_common.text import shell
@@ -84,11 +85,6 @@ def virtual_address(name: str, headless: Iterable[Document], selector: Document,
     return address
 
 
-def address_name(name: str) -> str:
-    """The name of the Service with a service's virtual address. The digest keeps it apart from other services' names."""
-    return f"{object_name(name)[:52].rstrip('-')}-vip-{_binds.digest(name)}"
-
-
 def _exposed_ports(service: Document) -> list[tuple[int, str]]:
     """Return the number and protocol of the ports in `expose`, by which an Ingress can name them."""
     ports: dict[tuple[int, str], None] = {}
@@ -120,11 +116,6 @@ def published(name: str, service: Document, selector: Document, labelled: Labell
     else:
         balancer["spec"]["externalTrafficPolicy"] = "Local"  # as with Docker, the container sees the client's address
     return balancer
-
-
-def published_name(name: str) -> str:
-    """The name of the Service and the NetworkPolicy for a service's published ports."""
-    return f"{object_name(name)[:53].rstrip('-')}-published"
 
 
 def _assigned_port(service: str, number: int) -> int:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
-from steersman_cli.compose.conversion._colocation import placement_claims
+from steersman_cli.compose.conversion._claims import placement_claims
 from steersman_cli.compose.releases._states import POLL_S
 from steersman_common.notfound import ignoring
 from steersman_common.pods.references import claim_names

@@ -9,6 +9,7 @@ from __future__ import annotations
 # Only a new release tags images.
 __lazy_modules__ = ["steersman_common.clusterimages"]
 
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
@@ -16,8 +17,10 @@ from steersman.config import ClusterConfig
 from steersman_cli.compose.conversion._services import image_of
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _pinning
+from steersman_cli.compose.releases._inspection import InspectionError
 from steersman_common.clusterimages import transfer
 from steersman_common.clusterimages.cluster_registry import ClusterRegistry, StoredImage
+from steersman_common.clusterimages.stored import stored_manifests
 from steersman_common.images.manifests import Manifest
 from steersman_common.images.reference import Reference, parse, short_digest
 from steersman_common.notfound import ignoring
@@ -53,6 +56,21 @@ def names(cluster: ClusterConfig) -> list[str]:
     """Return the names of the namespace's images."""
     with registry_of(cluster) as registry:
         return [name.familiar for name in own_tags(registry)]
+
+
+def volumes(cluster: ClusterConfig, image: Reference) -> list[str]:
+    """Return the VOLUME directories of an image, over all its platforms. Also raises InspectionError."""
+    paths: set[str] = set()
+    with registry_of(cluster) as registry:
+        for manifest in stored_manifests(registry, image):
+            if manifest.is_index:
+                continue
+            try:
+                with registry.blob(image, manifest.document["config"]["digest"]) as content:
+                    paths.update((json.load(content).get("config") or {}).get("Volumes") or ())
+            except (KeyError, TypeError, AttributeError, ValueError) as error:
+                raise InspectionError(f"its configuration is malformed: {error!r}") from None
+    return sorted(paths)
 
 
 # --- releases ---

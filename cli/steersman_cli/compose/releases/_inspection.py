@@ -1,6 +1,6 @@
 """Reads which VOLUME directories an image declares.
 
-An image in the cluster's registry is read there. For any other image, only a node knows what its name stands for,
+An image in the cluster's registry is read there (`_images`). For any other image, only a node knows what its name stands for,
 because nodes have their own mirrors, logins and images. So a short-lived pod has a node pull the image and report its
 volumes. The pod runs nothing.
 """
@@ -8,7 +8,6 @@ volumes. The pod runs nothing.
 from __future__ import annotations
 
 import asyncio
-import json
 from typing import Final
 
 import msgspec
@@ -18,9 +17,6 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.compose.releases._states import POLL_S, Container
-from steersman_common.clusterimages.cluster_registry import ClusterRegistry
-from steersman_common.clusterimages.stored import stored_manifests
-from steersman_common.images.reference import Reference
 from steersman_common.notfound import ignoring
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, IMAGE_INSPECTED, ContainerOptions
 
@@ -34,20 +30,6 @@ class InspectionError(Exception):
 
 class PullError(InspectionError):
     """The node cannot get the image."""
-
-
-def in_registry(registry: ClusterRegistry, image: Reference) -> list[str]:
-    """Return the volumes of an image in the cluster's registry, over all its platforms. Raises ApiError, InspectionError."""
-    volumes: set[str] = set()
-    for manifest in stored_manifests(registry, image):
-        if manifest.is_index:
-            continue
-        try:
-            with registry.blob(image, manifest.document["config"]["digest"]) as content:
-                volumes.update((json.load(content).get("config") or {}).get("Volumes") or ())
-        except (KeyError, TypeError, AttributeError, ValueError) as error:
-            raise InspectionError(f"its configuration is malformed: {error!r}") from None
-    return sorted(volumes)
 
 
 def pod_of(project: str, spec: Document, node: str) -> Document:

@@ -11,10 +11,8 @@ import re
 from typing import Final
 
 from steersman.document import Document
-from steersman_cli.compose.conversion import _hosts, _ingresses, networking
+from steersman_cli.compose.conversion import _ingresses, _names
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE
-from steersman_cli.compose.conversion._copies import FILE_KEY
-from steersman_cli.compose.releases import _pinning
 from steersman_common.changes import LAST_APPLIED
 
 _NETWORK_POLICY: Final = re.compile(r"network-|internal-|no-network")
@@ -46,16 +44,13 @@ def is_own(document: Document) -> bool:
     if "uid" in metadata or "creationTimestamp" in metadata:  # a user has applied a copy of what the cluster printed
         return False
     if document["kind"] in ("ConfigMap", "Secret"):
-        return _pinning.is_version(name) or set(manifest.get("data") or manifest.get("binaryData") or ()) == {FILE_KEY}
+        keys = set(manifest.get("data") or manifest.get("binaryData") or ())
+        return _names.is_version(name) or keys == {_names.FILE_KEY}
     service, spec = service_of(document), manifest.get("spec") or {}
     if document["kind"] == "Ingress":
         return _ingresses.is_host(manifest)
     if service is None:
         return document["kind"] == "NetworkPolicy" and bool(_NETWORK_POLICY.match(name))
     is_headless = spec.get("clusterIP") == "None" and spec.get("publishNotReadyAddresses")
-    has_own_name = name in (
-        networking.address_name(service),
-        networking.published_name(service),
-        _hosts.backend_name(service),
-    )
+    has_own_name = name in (_names.address_name(service), _names.published_name(service), _names.backend_name(service))
     return has_own_name or bool(is_headless and spec.keys() <= _HEADLESS_FIELDS)

@@ -14,7 +14,6 @@ import base64
 import copy
 import hashlib
 import json
-import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
@@ -23,6 +22,7 @@ from steersman.clock import Entropy
 from steersman.document import Document
 from steersman_cli.compose.conversion import _ingresses
 from steersman_cli.compose.conversion._claims import PROJECT, SERVICE, object_name
+from steersman_cli.compose.conversion._names import is_version, without_version
 from steersman_cli.compose.conversion.convert import Conversion
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _environment
@@ -30,17 +30,11 @@ from steersman_common.pods import compose
 
 SALT_KEY: Final = "salt"  # in a Secret's `data`
 SALT_LENGTH: Final = 32  # characters
-_SUFFIX: Final = re.compile(r"\.[0-9a-f]{10}\Z")  # no name from a Compose file has a dot
 _SOURCES: Final = (("ConfigMap", "configMap", "name"), ("Secret", "secret", "secretName"))
 _CONTENT_FIELDS: Final = ("type", "data", "binaryData")
 _OWNER_FIELDS: Final = ("namespace", "labels")
 
 FileKey = tuple[str, str]  # kind and name
-
-
-def is_version(name: str) -> bool:
-    """Whether a ConfigMap or Secret is named by its content."""
-    return bool(_SUFFIX.search(name))
 
 
 def key_of(document: Document) -> FileKey:
@@ -54,10 +48,12 @@ def mounted_files(spec: Document) -> set[FileKey]:
 
 def has_other_files(running: Document, converted: Document) -> bool:
     """Whether a pod's spec mounts another content of a file than the pinned spec `converted` does."""
-    latest = {(kind, _plain(source[field])): source[field] for kind, source, field in _volume_sources(converted)}
+    latest = {
+        (kind, without_version(source[field])): source[field] for kind, source, field in _volume_sources(converted)
+    }
     for kind, source, field in _volume_sources(running):
         name = source[field]
-        if is_version(name) and latest.get((kind, _plain(name)), name) != name:
+        if is_version(name) and latest.get((kind, without_version(name)), name) != name:
             return True
     return False
 
@@ -147,16 +143,12 @@ def _version(key: FileKey, file: Document, owner: Document, salt: str) -> Docume
     if kind == "Secret":
         content["data"] = content.get("data", {}) | {SALT_KEY: salt}
     suffix = _hash([owner["labels"], content])[:10]  # projects that share a namespace share no file
-    metadata = {"name": f"{_plain(name)}.{suffix}", **copy.deepcopy(owner)}
+    metadata = {"name": f"{without_version(name)}.{suffix}", **copy.deepcopy(owner)}
     return {"apiVersion": "v1", "kind": kind, "metadata": metadata, "immutable": True, **content}
 
 
 def _hash(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
-
-
-def _plain(name: str) -> str:
-    return _SUFFIX.sub("", name)
 
 
 def _volume_sources(spec: Document) -> Iterator[tuple[str, Document, str]]:

@@ -8,7 +8,7 @@ from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_cli.compose.conversion import _hosts, _ingresses
+from steersman_cli.compose.conversion import _ingresses
 from steersman_cli.compose.releases._removal import INGRESSES, VOLUMES, Remover
 from steersman_cli.compose.releases._states import POLL_S, Service
 from steersman_common.network.ingressevents import CERTIFICATE_FAILED, HOST_CONFLICT, NO_CA
@@ -39,7 +39,7 @@ async def urls(remover: Remover) -> list[tuple[str, str]]:
 
 
 def url_of(ingress: Document) -> str:
-    return f"https://{_hosts.host_of(ingress)}"
+    return f"https://{_ingresses.host_of(ingress)}"
 
 
 async def check(
@@ -92,7 +92,7 @@ async def _delays(
 ) -> list[tuple[str, str]]:
     """Return what a host still waits for, if anything, with the command that explains it. Raises NotServedError."""
     name, namespace = ingress["metadata"]["name"], ingress["metadata"]["namespace"]
-    host, url = _hosts.host_of(ingress), url_of(ingress)
+    host, url = _ingresses.host_of(ingress), url_of(ingress)
     why = shell_command("steer why -n {} ingress/{}", namespace, name)
     listed = await client.list("events", namespace, fields=f"involvedObject.uid={ingress['metadata']['uid']}")
     events = sorted(listed.items, key=lambda event: int(event["metadata"]["resourceVersion"]))
@@ -104,7 +104,7 @@ async def _delays(
         return [(f"{url} waits for an address", why)]
     if not needs_certificate:
         return []
-    if await or_none(client.get("secrets", _hosts.secret_of(host), namespace)) is not None:
+    if await or_none(client.get("secrets", _ingresses.secret_of(host), namespace)) is not None:
         return []
     latest = next((event for event in reversed(events) if event.get("reason", "").startswith("Certificate")), {})
     if latest.get("reason") == NO_CA:

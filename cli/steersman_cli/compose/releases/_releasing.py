@@ -14,6 +14,7 @@ from steersman.config import ClusterConfig
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.compose.conversion import _ingresses
+from steersman_cli.compose.conversion._names import is_version
 from steersman_cli.compose.releases import _images, _pinning, _states
 from steersman_cli.compose.releases._applying import Application
 from steersman_cli.compose.releases._contents import Contents
@@ -139,7 +140,7 @@ class Releaser:
             summaries = [record.summary for record in self.history.records]
             await asyncio.to_thread(_images.prune, self._cluster, target.project, summaries)
         files = {_pinning.key_of(each): each for each in target.objects.own(FILE_KINDS)}
-        unused = {key for key in files.keys() - set(needed) if _pinning.is_version(key[1])}
+        unused = {key for key in files.keys() - set(needed) if is_version(key[1])}
         unused -= _ingresses.login_secrets(target.objects.live.values())  # a rollback keeps a host's login
         for record in self.history.records:
             unused -= record.contents.files()

@@ -6,6 +6,9 @@ that no other service mounts, and the other services keep running.
 
 from __future__ import annotations
 
+# Only `down` needs the client of the image registry.
+__lazy_modules__ = ["steersman_cli.compose.releases"]
+
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 from typing import Final
@@ -15,17 +18,17 @@ from steersman.config import ClusterConfig
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_cli.compose.conversion import _binds, _hosts, _ingresses
+from steersman_cli.compose.conversion import _binds, _ingresses
 from steersman_cli.compose.conversion._claims import (
     MANAGED_BY,
     PROJECT,
     VOLUME,
     Claims,
     is_implicit,
+    placement_claims,
     project_of,
     volumes_of,
 )
-from steersman_cli.compose.conversion._colocation import placement_claims
 from steersman_cli.compose.loading.project import Project
 from steersman_cli.compose.releases import _claimdeletion, _images, _keptclaims, _ownership, _states
 from steersman_cli.compose.releases._inspection import INSPECTS
@@ -117,7 +120,7 @@ class Remover(Stopper):
                 await self._client.apply([rest], namespace=self._namespace, check=True)
         elif routes:
             await self.delete(INGRESSES, ingress["metadata"]["name"])
-            self._say(f"https://{_hosts.host_of(ingress)} is no longer public")
+            self._say(f"https://{_ingresses.host_of(ingress)} is no longer public")
 
     async def remove_containers(self, services: Collection[Service], project: Project, *, volumes: bool) -> None:
         """Delete the workloads of stopped services, and with `volumes` their anonymous volumes.

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.commands.apps.compose.options import Options
 from steersman_cli.framework.groups import LazyGroup
 
 # command -> its module
@@ -37,8 +37,6 @@ COMMANDS: Final = {
     "version": "version",
     "watch": "watch",
 }
-# Their commands get a `Selection`, and the others an `Invocation`.
-READING_MODULES: Final = ("execution", "history", "inspection", "logs", "printing", "stats", "usedimages", "version")
 # A command of Docker Compose that we lack -> what to use. The project's namespace has the project's name.
 SUBSTITUTES: Final = {
     "attach": "`steer attach -n PROJECT deployment/SERVICE`",
@@ -96,9 +94,4 @@ def compose(
       steer compose up --detach
       steer compose -f compose.prod.yaml -p shop ps
     """
-    if COMMANDS.get(ctx.invoked_subcommand or "") in READING_MODULES:
-        ctx.obj = Selection(ctx.obj, files, project_name, profiles, env_files)
-    else:
-        from steersman_cli.commands.apps.compose.invocation import Invocation  # noqa: PLC0415 - slow to import
-
-        ctx.obj = Invocation(ctx.obj, files, project_name, profiles, env_files)
+    ctx.obj = Options(ctx.obj, files, project_name, profiles, env_files)

@@ -56,7 +56,7 @@ def uses_terminal(flags: dict[str, Any]) -> bool:
 @index_option
 @click.argument("service")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
-@click.pass_obj
+@Selection.passed
 def exec_(selection: Selection, /, service: str, command: tuple[str, ...], **flags: Any) -> int:
     """Execute a command in a service's container.
 
@@ -105,7 +105,7 @@ def exec_(selection: Selection, /, service: str, command: tuple[str, ...], **fla
 @format_option
 @click.argument("source")
 @click.argument("target")
-@click.pass_obj
+@Selection.passed
 def cp(selection: Selection, source: str, target: str, archive: bool, index: int | None, output: str) -> None:
     """Copy files between this machine and a service's containers.
 

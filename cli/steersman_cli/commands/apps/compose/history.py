@@ -57,7 +57,7 @@ async def releases_of(selection: Selection, client: Reads) -> list[Release]:
 
 @click.command()
 @listing_format_option
-@click.pass_obj
+@Selection.passed
 def releases(selection: Selection, output: str) -> None:
     """List the project's releases, oldest first.
 

@@ -79,7 +79,7 @@ def _ensure_namespace(invocation: Invocation) -> None:
 @click.option("--pull", "pull_bases", is_flag=True, help="Pull newer versions of the base images.")
 @allow_unsupported_option
 @format_option
-@click.pass_obj
+@Invocation.passed
 def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pull_bases: bool, output: str) -> None:
     """Build the images of services that have a `build` section.
 
@@ -129,7 +129,7 @@ def _print_images(names: Sequence[str], verb: str, output: str) -> None:
 @click.argument("services", nargs=-1)
 @click.option("--include-deps", is_flag=True, help="Also pull the images of the services' dependencies.")
 @format_option
-@click.pass_obj
+@Invocation.passed
 def pull(invocation: Invocation, services: tuple[str, ...], include_deps: bool, output: str) -> None:
     """Copy the services' images from their registries into the cluster.
 

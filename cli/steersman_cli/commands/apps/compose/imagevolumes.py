@@ -13,10 +13,11 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose import findings
 from steersman_cli.commands.apps.compose.images import adopt_running_images
-from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.apps.compose.invocation import Invocation, ProjectState
 from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.compose.conversion import _imagevolumes
 from steersman_cli.compose.conversion._services import image_of
@@ -45,7 +46,11 @@ def converted(
     Its node gives that container new volumes, so its image is not inspected. `restarted` services keep their
     template, so a change of their files causes a warning. The result is pinned.
     """
-    state = invocation.run(invocation.read_state)
+
+    async def read(client: AsyncClient) -> tuple[ProjectState, list[Document]]:
+        return await asyncio.gather(invocation.read_state(client), invocation.remover(client).labelled("secrets"))
+
+    state, secrets = invocation.run(read)
     existing = state.services
     volumes = {}
     for name, service in existing.items():
@@ -55,7 +60,6 @@ def converted(
     images = _images.stored(invocation.cluster, project)
     digests = {name: image.digest for name, image in images.items()}
     stand_ins = {name for name, image in images.items() if image.is_stand_in}
-    secrets = invocation.run(lambda client: invocation.remover(client).labelled("secrets"))
     salt = _pinning.salt_of(secrets, SystemEntropy())
 
     def pinned(image_volumes: Mapping[str, Sequence[str]]) -> Conversion:
@@ -150,7 +154,7 @@ async def _inspect(
         if keys[name] in tasks:
             continue
         if name in stored:
-            reading = asyncio.to_thread(_in_registry, invocation, image)
+            reading = asyncio.to_thread(_images.volumes, invocation.cluster, parse(image))
         else:
             say(f"service/{name}: reading image {image} on a node")
             node = next((container.pod.spec.node_name for container in old.containers), "") if old else ""
@@ -169,11 +173,6 @@ async def _inspect(
         except (_inspection.InspectionError, ApiError) as error:
             _report_unreadable(invocation, name, image_of(project, name), error)
     return volumes
-
-
-def _in_registry(invocation: Invocation, image: str) -> list[str]:
-    with _images.registry_of(invocation.cluster) as registry:
-        return _inspection.in_registry(registry, parse(image))
 
 
 def _report_unreadable(invocation: Invocation, name: str, image: str, error: Exception) -> None:

@@ -54,7 +54,7 @@ async def _urls(selection: Selection, client: Reads) -> list[tuple[str, str]]:
 @click.option("-q", "--quiet", is_flag=True, help="Print only the names of the pods.")
 @click.option("--services", "only_services", is_flag=True, help="Print only the names of the services.")
 @listing_format_option
-@click.pass_obj
+@Selection.passed
 def ps(
     selection: Selection,
     services: tuple[str, ...],
@@ -166,7 +166,7 @@ def _rows(
 @click.option("-a", "--all", "everything", is_flag=True, help="Also list projects whose services are all stopped.")
 @click.option("-q", "--quiet", is_flag=True, help="Print only the names of the projects.")
 @listing_format_option
-@click.pass_obj
+@Selection.passed
 def ls(selection: Selection, everything: bool, quiet: bool, output: str) -> None:
     """List the Compose projects in the cluster.
 
@@ -230,7 +230,7 @@ def _counts(services: Mapping[str, Service], asleep: Collection[str]) -> Counter
     "--protocol", type=click.Choice(["tcp", "udp"]), default="tcp", show_default=True, help="The port's protocol."
 )
 @format_option
-@click.pass_obj
+@Selection.passed
 def port(selection: Selection, service: str, container_port: int, protocol: str, output: str) -> None:
     """Print the address at which a container's port is published.
 

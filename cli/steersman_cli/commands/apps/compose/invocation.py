@@ -1,40 +1,30 @@
-"""What the commands that change a project share: its lock, its conversion and its runner."""
+"""What the commands that release a project share: its conversion and its runner."""
 
 from __future__ import annotations
 
-# `stop`, `kill`, `rm` and `down` convert and release nothing.
-__lazy_modules__ = [
-    "steersman_cli.commands.apps.compose",
-    "steersman_cli.compose.conversion.convert",
-    "steersman_cli.compose.releases",
-    "steersman_cli.compose.releases.running",
-]
-
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
-from dataclasses import dataclass, replace
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
 import click
 
 from steersman import config as configuration
-from steersman._client.thread import shared_thread
 from steersman.client import AsyncClient
 from steersman.types.storage import PersistentVolume
 from steersman_cli.commands.apps.compose import findings
-from steersman_cli.commands.apps.compose.selection import Selection, say
+from steersman_cli.commands.apps.compose.control import Control
+from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.compose.conversion import _binds
 from steersman_cli.compose.conversion._claims import Claims
 from steersman_cli.compose.conversion.convert import Conversion, convert
 from steersman_cli.compose.conversion.origins import Site
 from steersman_cli.compose.loading.project import Project, ProjectError
 from steersman_cli.compose.releases import _cluster, _keptclaims, _publication, _site
-from steersman_cli.compose.releases._removal import Remover
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.compose.releases._waiting import StartError
-from steersman_cli.compose.releases.lock import Lock, held
+from steersman_cli.compose.releases.lock import Lock
 from steersman_cli.compose.releases.running import Author, ProjectRunner
 from steersman_cli.framework.session import R
 from steersman_common.pods import sysctls
@@ -52,19 +42,12 @@ class ProjectState:
     may_publish: bool
 
 
-@dataclass
-class Invocation(Selection):
+class Invocation(Control):
     """One run of a command that may load, convert and change the project."""
 
-    allow_unsupported: bool = False
     publish: bool = False
     has_own_images: bool = False  # `adopt_running_images` has run
-    lock: Lock | None = None  # inside `locked`
     _site: Site | None = None
-
-    @cached_property
-    def cluster(self) -> configuration.ClusterConfig:
-        return replace(self.session.registry_config(), namespace=self.namespace)
 
     @property
     def site(self) -> Site:
@@ -83,54 +66,10 @@ class Invocation(Selection):
         return self._site
 
     def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
-        """Inside `locked`, `work` fails once the lock is lost."""
-
-        async def guarded(client: AsyncClient) -> R:
-            if self.lock is None:
-                return await work(client)
-            async with self.lock.guard(client) as guarded_client:
-                return await work(guarded_client)
-
         try:
-            return super().run(guarded)
+            return super().run(work)
         except (StartError, _publication.NotServedError) as error:
             raise click.ClickException(str(error)) from None
-
-    @contextmanager
-    def locked(self, command: str, *, force: bool = False, create_namespace: bool = False) -> Iterator[Lock]:
-        """Hold the project's lock, with the arguments of `held`. Raises LockError.
-
-        A thread renews the lock, because commands block between their calls of `run`, for example to build images.
-        """
-        self.session.namespace = self.namespace  # this may ask the cluster, which the thread cannot do
-        with shared_thread().enter(self.holding(command, force=force, create_namespace=create_namespace)) as lock:
-            self.lock = lock
-            try:
-                yield lock
-                lock.check()
-            finally:
-                self.lock = None
-
-    async def unlock(self) -> None:
-        """Release the lock of `locked` early, from inside `run`."""
-        if self.lock is not None:
-            await shared_thread().finish(self.lock.release())
-
-    @asynccontextmanager
-    async def holding(
-        self, command: str, *, force: bool = False, create_namespace: bool = False
-    ) -> AsyncIterator[Lock]:
-        """Like `locked`, for code inside `run`, which must then use `Lock.guard` itself.
-
-        Each lock starts a change for `steer undo`, so every round of `watch` is one. It includes a new namespace.
-        """
-        self.session.end_change()
-        async with self.session.connect() as client:
-            self.session.join_change(client)
-            async with held(
-                client, self.project_name, self.namespace, command, say, force=force, create_namespace=create_namespace
-            ) as lock:
-                yield lock
 
     @cached_property
     def _allowed_sysctls(self) -> set[str]:
@@ -196,9 +135,6 @@ class Invocation(Selection):
         lock = lock or self.lock
         author = Author(lock.user, lock.identity) if lock else Author()
         return ProjectRunner(client, self.project_name, self.namespace, say, author=author, cluster=self.cluster)
-
-    def remover(self, client: AsyncClient) -> Remover:
-        return Remover(client, self.project_name, self.namespace, say, cluster=self.cluster)
 
 
 def converted(project: Project, **options: Any) -> Conversion:

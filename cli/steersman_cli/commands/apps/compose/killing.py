@@ -11,7 +11,7 @@ from typing import Final
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.apps.compose.control import Control
 from steersman_cli.commands.apps.compose.selection import say
 from steersman_cli.commands.apps.compose.stopping import refuse_data_loss, stop_services
 from steersman_cli.compose.releases import _requests, _states
@@ -44,8 +44,8 @@ def _ends(service: Service, signal: str) -> bool:
     return signal in _ENDING or any(container.status.stop_signal == signal for container in service.containers)
 
 
-async def _targets(invocation: Invocation, client: AsyncClient, names: Collection[str]) -> dict[str, Service]:
-    return {name: each for name, each in (await invocation.remover(client).named(names)).items() if _is_live(each)}
+async def _targets(control: Control, client: AsyncClient, names: Collection[str]) -> dict[str, Service]:
+    return {name: each for name, each in (await control.remover(client).named(names)).items() if _is_live(each)}
 
 
 def _is_live(service: Service) -> bool:
@@ -57,8 +57,8 @@ def _is_live(service: Service) -> bool:
 @click.option(
     "-s", "--signal", default=KILL, show_default=True, callback=_signal_name, help="Signal to send, by name or number."
 )
-@click.pass_obj
-def kill(invocation: Invocation, services: tuple[str, ...], signal: str) -> None:
+@Control.passed
+def kill(control: Control, services: tuple[str, ...], signal: str) -> None:
     """Send a signal to the containers of services, by default to end them at once.
 
     After SIGKILL, SIGTERM, SIGINT or its `stop_signal`, a container that exits stays stopped, with its files and log.
@@ -68,8 +68,8 @@ def kill(invocation: Invocation, services: tuple[str, ...], signal: str) -> None
       steer compose kill worker
       steer compose kill -s HUP nginx
     """
-    selected = invocation.select(services)
-    before = invocation.run(lambda client: _targets(invocation, client, selected))
+    selected = control.select(services)
+    before = control.run(lambda client: _targets(control, client, selected))
     is_ending = signal in _ENDING or any(_ends(service, signal) for service in before.values())
 
     async def send(client: AsyncClient, stopper: Stopper, name: str, service: Service) -> None:
@@ -77,24 +77,24 @@ def kill(invocation: Invocation, services: tuple[str, ...], signal: str) -> None
         if _ends(service, signal):
             await stopper.stop_service(service, 0 if signal == KILL else None, signal=signal)
         elif not running:
-            raise click.ClickException(await invocation.absence(client, name, service))
+            raise click.ClickException(await control.absence(client, name, service))
         elif not await _requests.carry_out(stopper.poller, service, Request(signal=signal), say, only=running):
             raise _cannot_signal(name, signal)
         print_line(f"service/{name} {'killed' if signal == KILL else f'got {signal}'}")
 
     async def work(client: AsyncClient) -> None:
-        targets = await _targets(invocation, client, selected)
+        targets = await _targets(control, client, selected)
         if not targets:
             say("no container to kill")
         for name, service in targets.items():
             if signal != KILL and not _requests.are_taken_by(service):
                 raise _cannot_signal(name, signal)
         await refuse_data_loss(client, {name: each for name, each in targets.items() if _ends(each, signal)})
-        stopper = invocation.remover(client)
+        stopper = control.remover(client)
         await asyncio.gather(*(send(client, stopper, name, service) for name, service in sorted(targets.items())))
 
-    with invocation.locked("kill", force=True) if is_ending else nullcontext():
-        invocation.run(work)
+    with control.locked("kill", force=True) if is_ending else nullcontext():
+        control.run(work)
 
 
 def _cannot_signal(name: str, signal: str) -> click.ClickException:
@@ -110,8 +110,8 @@ def _cannot_signal(name: str, signal: str) -> click.ClickException:
 @click.option("-f", "--force", is_flag=True, help="Docker's name for --yes.")
 @click.option("-s", "--stop", is_flag=True, help="Stop running containers first.")
 @click.option("-v", "--volumes", is_flag=True, help="Also delete the containers' anonymous volumes and their data.")
-@click.pass_obj
-def rm(invocation: Invocation, services: tuple[str, ...], yes: bool, force: bool, stop: bool, volumes: bool) -> None:
+@Control.passed
+def rm(control: Control, services: tuple[str, ...], yes: bool, force: bool, stop: bool, volumes: bool) -> None:
     """Remove stopped services' containers, with their files and logs.
 
     Named volumes and bind mounts are kept. `up` creates new containers.
@@ -121,14 +121,14 @@ def rm(invocation: Invocation, services: tuple[str, ...], yes: bool, force: bool
       steer compose rm
       steer compose rm --stop --force web
     """
-    selected = invocation.select(services)
+    selected = control.select(services)
 
     async def removable(client: AsyncClient, names: Collection[str]) -> dict[str, Service]:
-        existing = await invocation.remover(client).named(names)
-        asleep = await _states.asleep(client, invocation.namespace, existing.values())
+        existing = await control.remover(client).named(names)
+        asleep = await _states.asleep(client, control.namespace, existing.values())
         return {name: each for name, each in existing.items() if stop or (_has_ended(each) and name not in asleep)}
 
-    names = sorted(invocation.run(lambda client: removable(client, selected)))
+    names = sorted(control.run(lambda client: removable(client, selected)))
     if not names:
         say("No stopped containers")
         return
@@ -137,14 +137,14 @@ def rm(invocation: Invocation, services: tuple[str, ...], yes: bool, force: bool
 
     async def work(client: AsyncClient) -> None:
         if stop:
-            await stop_services(invocation, client, names, discard_data=volumes)
+            await stop_services(control, client, names, discard_data=volumes)
         stopped = await removable(client, names)  # one may have been started while the user was asked
-        await invocation.remover(client).remove_containers(stopped.values(), invocation.project, volumes=volumes)
+        await control.remover(client).remove_containers(stopped.values(), control.project, volumes=volumes)
         for name in sorted(stopped):
             print_line(f"service/{name} removed")
 
-    with invocation.locked("rm"):
-        invocation.run(work)
+    with control.locked("rm"):
+        control.run(work)
 
 
 def _has_ended(service: Service) -> bool:

@@ -168,7 +168,7 @@ class LogFollower:
 @click.option(
     "--no-color", is_flag=True, expose_value=False, help="Accepted for compatibility. The output has no colours."
 )
-@click.pass_obj
+@Selection.passed
 def logs(
     selection: Selection,
     services: tuple[str, ...],

@@ -24,7 +24,7 @@ from steersman_cli.framework.yamltext import yaml_text
     help="The kind of cluster, which decides about bind mounts and ports.  [default: that of the current cluster, or machines]",
 )
 @format_option
-@click.pass_obj
+@Invocation.passed
 def convert(invocation: Invocation, target: str | None, output: str) -> None:
     """Print the project as Kubernetes manifests.
 

@@ -52,7 +52,7 @@ _PORT: Final = re.compile(
 @format_option
 @click.argument("service")
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
-@click.pass_obj
+@Invocation.passed
 def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **flags: Any) -> int:
     """Run a command in a new container of a service, and exit with the command's exit code.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from steersman_cli.commands.apps.compose.selection import Selection
+from steersman_cli.commands.apps.compose.options import Options
 from steersman_cli.framework.output import format_option, print_data, print_line
 from steersman_cli.framework.yamltext import yaml_text
 
@@ -13,15 +13,15 @@ from steersman_cli.framework.yamltext import yaml_text
 @click.option("-q", "--quiet", is_flag=True, help="Only check the files.")
 @click.option("--services", "only_services", is_flag=True, help="Print only the names of the services.")
 @format_option
-@click.pass_obj
-def config(selection: Selection, quiet: bool, only_services: bool, output: str) -> None:
+@Options.passed
+def config(options: Options, quiet: bool, only_services: bool, output: str) -> None:
     """Print the project with its files merged and its variables substituted.
 
     \b
     Examples:
       steer compose config
     """
-    project = selection.project
+    project = options.project
     if quiet:
         return
     services = list(project.written.get("services") or ())

@@ -19,7 +19,7 @@ from steersman_cli.framework.output import print_line
     help="Also take back the services with `failure_action: continue`, and those whose data a newer image may have migrated.",
 )
 @wait_timeout_option
-@click.pass_obj
+@Invocation.passed
 def rollback(invocation: Invocation, release: int | None, everything: bool, wait_timeout: float) -> None:
     """Take the whole project back to an earlier release, and wait until it is healthy.
 

@@ -7,9 +7,7 @@ longer than such a command does.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import dataclass
 from functools import cached_property
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -17,19 +15,19 @@ import click
 from steersman import config as configuration
 from steersman._client.reads import Reads
 from steersman.errors import ApiError
+from steersman_cli.commands.apps.compose.options import Options, check_known
 from steersman_cli.compose.conversion._claims import PROJECT, object_name
 from steersman_cli.compose.loading import naming
 from steersman_cli.compose.loading.naming import CONTEXT_KEY
 from steersman_cli.compose.releases import _states
 from steersman_cli.compose.releases._advice import compose_command
 from steersman_cli.framework.output import print_line
-from steersman_cli.framework.session import R, Session
+from steersman_cli.framework.session import R
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 
 if TYPE_CHECKING:
     from steersman.client import AsyncClient
-    from steersman_cli.compose.loading.project import Project
 
 
 def say(text: str) -> None:
@@ -37,25 +35,8 @@ def say(text: str) -> None:
     print_line(text, err=True)
 
 
-@dataclass
-class Selection:
-    """The options of `steer compose`. `named` are the services on its command line."""
-
-    session: Session
-    files: tuple[Path, ...]
-    name: str
-    profiles: tuple[str, ...]
-    env_files: tuple[Path, ...]
-    named: tuple[str, ...] = ()
-
-    def select(self, services: Sequence[str]) -> tuple[str, ...]:
-        """Return the named services of the Compose file with their steps, or all enabled services.
-
-        Call this before reading `project`, because naming a service enables it.
-        """
-        self.named = tuple(services)
-        _check_known(services, self.project.all_services)
-        return self.project.with_steps(self.named) or tuple(self.project.services)
+class Selection(Options):
+    """A project in its cluster."""
 
     def check_services(self, services: Sequence[str], existing: Collection[str]) -> None:
         """Raise click.ClickException for a service that is neither among the `existing` ones nor in the Compose file."""
@@ -64,18 +45,7 @@ class Selection:
         has_file = bool(self.files or naming.default_files())
         if not has_file and not existing:
             raise click.ClickException(f"project {self.project_name} has no services in namespace {self.namespace}")
-        _check_known(services, dict.fromkeys((*sorted(existing), *(self.project.all_services if has_file else ()))))
-
-    @cached_property
-    def project(self) -> Project:
-        from steersman_cli.compose.loading.project import ProjectError, load  # noqa: PLC0415 - see the docstring
-
-        try:
-            return load(
-                self.files, name=self.name, profiles=self.profiles, env_files=self.env_files, services=self.named
-            )
-        except ProjectError as error:
-            raise click.ClickException(str(error)) from None
+        check_known(services, dict.fromkeys((*sorted(existing), *(self.project.all_services if has_file else ()))))
 
     @cached_property
     def project_name(self) -> str:
@@ -182,9 +152,3 @@ class Selection:
         if service.containers and all(container.state == "exited" for container in service.containers):
             return f"service {name} is not running: start it with `{start}`, or see `{why}`"
         return f"service {name} is not running: see `{why}`"
-
-
-def _check_known(services: Sequence[str], known: Collection[str]) -> None:
-    for name in services:
-        if name not in known:
-            raise click.ClickException(f"no such service: {name}; the project's services are {', '.join(known)}")

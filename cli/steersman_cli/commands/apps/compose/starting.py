@@ -102,7 +102,7 @@ wait_timeout_option = click.option(
     help="Confirm that `x-ports` makes this project public. Needed once, if `up` warns that it is unpublished.",
 )
 @allow_unsupported_option
-@click.pass_obj
+@Invocation.passed
 def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> int:
     """Build missing images, and start the services and their dependencies in order.
 
@@ -299,7 +299,7 @@ async def _attached(
 @wait_option
 @wait_timeout_option
 @allow_unsupported_option
-@click.pass_obj
+@Invocation.passed
 def start(invocation: Invocation, services: tuple[str, ...], wait: bool, wait_timeout: float) -> None:
     """Start stopped services.
 
@@ -327,7 +327,7 @@ def start(invocation: Invocation, services: tuple[str, ...], wait: bool, wait_ti
 @click.option("--no-deps", is_flag=True, help="Do not restart the services that depend on these with `restart: true`.")
 @timeout_option
 @allow_unsupported_option
-@click.pass_obj
+@Invocation.passed
 def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, timeout: int | None) -> None:
     """Restart the containers of services.
 

@@ -61,7 +61,7 @@ class Usage(NamedTuple):
 @click.option("--no-stream", is_flag=True, help="Print one result, and exit.")
 @ignored_option("--no-trunc", is_flag=True)
 @listing_format_option
-@click.pass_obj
+@Selection.passed
 def stats(selection: Selection, services: tuple[str, ...], everything: bool, no_stream: bool, output: str) -> None:
     """Show the CPU and memory usage of the services' containers, until Ctrl-C.
 

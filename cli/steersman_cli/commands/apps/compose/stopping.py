@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.commands.apps.compose.control import Control
 from steersman_cli.compose.releases import _unsaved
 from steersman_cli.compose.releases._states import Service
 from steersman_cli.framework.output import print_line, print_warnings
@@ -22,7 +22,7 @@ timeout_option = click.option(
 
 
 async def stop_services(
-    invocation: Invocation,
+    control: Control,
     client: AsyncClient,
     names: Collection[str],
     timeout: int | None = None,
@@ -35,14 +35,14 @@ async def stop_services(
     Raises click.ClickException if a container has the only copy of the files in a VOLUME, unless `discard_data`.
     """
     if not discard_data:
-        await refuse_data_loss(client, await invocation.remover(client).named(names))
-    stopped = await invocation.remover(client).stop(names, invocation.project, timeout, restarting=restarting)
+        await refuse_data_loss(client, await control.remover(client).named(names))
+    stopped = await control.remover(client).stop(names, control.project, timeout, restarting=restarting)
     return sorted(stopped)
 
 
-def _selected(invocation: Invocation, services: tuple[str, ...]) -> set[str]:
+def _selected(control: Control, services: tuple[str, ...]) -> set[str]:
     """A job without a schedule is inactive, but it may have run as another job's dependency."""
-    return {*invocation.select(services), *(() if services else invocation.project.manual_jobs)}
+    return {*control.select(services), *(() if services else control.project.manual_jobs)}
 
 
 async def refuse_data_loss(client: AsyncClient, services: Mapping[str, Service]) -> None:
@@ -58,8 +58,8 @@ async def refuse_data_loss(client: AsyncClient, services: Mapping[str, Service])
     is_flag=True,
     help="Also stop containers that have no volume for their image's VOLUME, and lose the files there.",
 )
-@click.pass_obj
-def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None, discard_data: bool) -> None:
+@Control.passed
+def stop(control: Control, services: tuple[str, ...], timeout: int | None, discard_data: bool) -> None:
     """Stop services without removing them.
 
     The containers keep their files and logs.
@@ -68,10 +68,10 @@ def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None,
     Examples:
       steer compose stop web
     """
-    selected = _selected(invocation, services)
-    with invocation.locked("stop", force=True):
-        stopped = invocation.run(
-            lambda client: stop_services(invocation, client, selected, timeout, discard_data=discard_data)
+    selected = _selected(control, services)
+    with control.locked("stop", force=True):
+        stopped = control.run(
+            lambda client: stop_services(control, client, selected, timeout, discard_data=discard_data)
         )
     for name in stopped:
         print_line(f"service/{name} stopped")
@@ -82,10 +82,8 @@ def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None,
 @click.option("-v", "--volumes", is_flag=True, help="Also delete the volumes and their data, except bind mounts.")
 @click.option("--remove-orphans", is_flag=True, help="Also remove services that are no longer in the Compose file.")
 @timeout_option
-@click.pass_obj
-def down(
-    invocation: Invocation, services: tuple[str, ...], volumes: bool, remove_orphans: bool, timeout: int | None
-) -> None:
+@Control.passed
+def down(control: Control, services: tuple[str, ...], volumes: bool, remove_orphans: bool, timeout: int | None) -> None:
     """Stop and remove the services, or the named ones and those that depend on them.
 
     Volumes are kept unless you pass --volumes.
@@ -95,11 +93,11 @@ def down(
       steer compose down
       steer compose down --volumes --remove-orphans
     """
-    selected, project = _selected(invocation, services), invocation.project
+    selected, project = _selected(control, services), control.project
     selected |= {name for name in project.services if selected.intersection(project.with_dependencies([name]))}
 
     async def work(client: AsyncClient) -> bool:
-        remover = invocation.remover(client)
+        remover = control.remover(client)
         existing = (await remover.services()).keys()
         names = selected | (existing - project.all_services.keys() if remove_orphans else set())
         if not services and (remaining := sorted(existing - names)):
@@ -113,7 +111,7 @@ def down(
                 print_warnings([f"service {name} has no volume for {', '.join(paths)}, so these files are deleted"])
         return await remover.down(names, project, volumes=volumes, whole=not services, grace=timeout)
 
-    with invocation.locked("down", force=True):
-        has_removed = invocation.run(work)
+    with control.locked("down", force=True):
+        has_removed = control.run(work)
     if not has_removed:
         print_line(f"no resources found for project {project.name}")

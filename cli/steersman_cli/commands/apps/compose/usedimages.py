@@ -43,7 +43,7 @@ class UsedImage(NamedTuple):
 @click.argument("services", nargs=-1)
 @click.option("-q", "--quiet", is_flag=True, help="Print only the digests, each once.")
 @listing_format_option
-@click.pass_obj
+@Selection.passed
 def images(selection: Selection, services: tuple[str, ...], quiet: bool, output: str) -> None:
     """List the images of the services' containers.
 
@@ -56,10 +56,12 @@ def images(selection: Selection, services: tuple[str, ...], quiet: bool, output:
     """
 
     async def work(client: Reads) -> list[UsedImage]:
-        containers, existing, sizes, names = await asyncio.gather(
-            selection.containers(client), selection.services(client), _sizes(client), _written_names(selection, client)
+        containers, sizes, names = await asyncio.gather(
+            selection.containers(client), _sizes(client), _written_names(selection, client)
         )
-        selection.check_services(services, {*existing, *(container.service for container in containers)})
+        with_containers = {container.service for container in containers}
+        if not with_containers.issuperset(services):
+            selection.check_services(services, {*await selection.services(client), *with_containers})
         return [
             _image_of(container, sizes, names)
             for container in containers

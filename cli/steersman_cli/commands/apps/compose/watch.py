@@ -128,7 +128,7 @@ class Watcher:
 @click.option("--no-up", is_flag=True, help="Do not build and start the services first.")
 @allow_unsupported_option
 @json_option
-@click.pass_obj
+@Invocation.passed
 def watch(invocation: Invocation, services: tuple[str, ...], no_up: bool, output: str) -> None:
     """Copy changed files into containers, or rebuild their images, as `develop.watch` says.
 
