@@ -95,6 +95,7 @@ class Snapshot:
         self._decoded: dict[tuple[Kind, str], dict[str, Any]] = {}
         self._by_label: dict[tuple[Kind, str], Mapping[tuple[str, str], Sequence[Any]]] = {}
         self._events: dict[Scope, Mapping[str, Sequence[KeyValue]]] = {}  # by the UID of their object
+        self._decoded_events: dict[tuple[Scope, str], Sequence[Event]] = {}
 
     def by_namespace(self, kind: str) -> Mapping[str, Sequence[KeyValue]]:
         """Group the stored objects of a kind."""
@@ -118,6 +119,7 @@ class Snapshot:
         self._decoded = {key: objects for key, objects in self._decoded.items() if not key[1]}
         self._by_label.clear()
         self._events.clear()
+        self._decoded_events.clear()
 
     def get(self, kind: Kind, namespace: str, name: str) -> Any:
         resource = self._in_any_version(name_of(kind))  # an owner reference may name any kind, in any version
@@ -168,7 +170,10 @@ class Snapshot:
             for kv in self.stored_in(*scope):
                 by_uid[_about_decoder.decode(kv.value).involved_object.uid].append(kv)
             self._events[scope] = by_uid
-        return sorted((Event.decode(kv.value) for kv in self._events[scope].get(uid, ())), key=last_seen)
+        if (scope, uid) not in self._decoded_events:  # a pod is judged for itself, its ReplicaSet and its Deployment
+            events = (Event.decode(kv.value) for kv in self._events[scope].get(uid, ()))
+            self._decoded_events[scope, uid] = sorted(events, key=last_seen)
+        return self._decoded_events[scope, uid]
 
     def list(self, kind: Kind, namespace: str = "", selector: Selector | None = None) -> Any:
         resource = self._in_any_version(name_of(kind))
