@@ -121,7 +121,7 @@ def held_message(namespace: str, claim: str, reason: str) -> str:
     command = shell_command("steer annotate pvc {} {}-", claim, HELD, namespace=namespace)
     advice = f"To use the claim {claim} as it is, run `{command}`"
     if reason == FROM_LIVE_COPY:
-        advice += ", or else restore a consistent copy (docs/operating/backup.md#a-backup-has-live-copies)"
+        advice += ", or else restore a consistent copy (docs/operating/restore.md#a-restored-claim-is-held)"
     return f"{reason}. {advice}"
 
 

@@ -25,7 +25,7 @@ FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
 SPARE_FACTOR: Final = 1.05  # the size to suggest for a paused claim, relative to its usage. Its disk has little more.
 UNWRITABLE: Final = ("volume-not-writable", "volume-stalled", "volume-size-exceeded", "volume-image-paused")  # codes
 FREE_SPACE: Final = f"free space on that disk ({holds.MANUAL})"
-CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover.md#recover-a-volume)"
+CHECK_DISK: Final = f"check the disk of the volume's node ({holds.MANUAL})"
 
 
 def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:

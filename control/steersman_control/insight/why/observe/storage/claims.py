@@ -269,7 +269,7 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         yield wrong(
             "lacks the protection of its class",
             cause,
-            "create a clone of it, and use that claim (docs/operating/storage.md)",
+            "create a clone of it, and use that claim (docs/operating/storage.md#clone-a-volume)",
         )
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
