@@ -10,6 +10,8 @@
 #
 # Every host is rebooted, even if no update needs it. apt keeps your configuration files, and holds back an update that
 # would remove a package. Compose containers that are stopped, or have no other node, stay and keep their files.
+# A pod with a local or replicated volume, or that fits on no other node, is down until its host is back. Replicas that
+# share a ReadWriteOnce claim are down until they are ready on another node.
 # Nothing replaces a pod without a controller, the pod of a Job without a retry, or one that can run only on a node that
 # you have cordoned. A disruption budget that would never allow an eviction stops the playbook before it begins.
 # After a failed drain, the node is uncordoned. After a failed update or reboot, it stays cordoned. The next run takes

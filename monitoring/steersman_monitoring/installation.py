@@ -1,9 +1,13 @@
 """Installs or updates monitoring in a cluster, and waits until it runs.
 
 Prometheus and Grafana each have a local volume, on one node. They survive the failure of any other node, and of the
-control plane, but a full disk can evict them. Their disk also holds the users and dashboards that were added to
-Grafana, whose image has 1.4 GB. With a receiver, the images of Prometheus and Alertmanager need /tmp, and the latter
-needs `rm`. Files that a user has added to the ConfigMaps stay, and so does an autoscaler that the user has connected.
+control plane, but a full disk can evict them. The users and dashboards that were added to Grafana are lost with that
+node's disk.
+
+Grafana's image has 1.4 GB. With a receiver, the images of Prometheus and Alertmanager need /tmp, and the latter
+needs `rm`.
+
+Files that a user has added to the ConfigMaps stay, and so does an autoscaler that the user has connected.
 """
 
 from __future__ import annotations

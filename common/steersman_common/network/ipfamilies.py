@@ -1,8 +1,7 @@
 """The two IP families, as a parameter for rules that apply to both. Pure.
 
 Not every path uses both families. The hosts of a dual-stack cluster talk to each other over IPv4, and the proxies
-connect to pods over their Service's first family. A client that connects to a host port or a node port at `::1` must
-use another source address.
+connect to pods over their Service's first family.
 """
 
 from __future__ import annotations

@@ -6,12 +6,12 @@ on every machine and in a debugger.
 
 Each write that a controller made in the cluster is compared with the decisions. A write that is not reproduced came
 from another version, or depended on data outside the log, such as pod metrics or responses of webhooks and drivers.
+A value that the report has replaced can change a decision too.
 
 The name of a ReplicaSet or a ControllerRevision ends in the hash of its template, which the report's markers change.
 Such a creation is therefore compared by its template.
 
-A replay needs Linux and the full installation. Writes that depended on metrics, webhooks, CSI drivers or a replaced
-value may differ.
+A replay needs Linux and the full installation.
 """
 
 from __future__ import annotations

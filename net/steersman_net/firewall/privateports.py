@@ -2,8 +2,7 @@
 
 A node with a private address does, unless the administrator or the installer has recorded the other choice in a file.
 
-The private ranges are 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10 and fc00::/7. The installer records the
-other choice if the address is on a loopback or dummy interface.
+The installer records the other choice if the address is on a loopback or dummy interface.
 """
 
 from __future__ import annotations

@@ -3,6 +3,7 @@
 Each disk has a **floor**, a little above the level at which pods are evicted. Copies of volumes and pushed images stay
 above it. Image pulls and a backup's small temporary files may go down to the **lower floor**, a little above the margin
 at which trash is erased. So a node under pressure can start its critical pods, and can be backed up.
+The small files of `steer backup verify` and `prune` have no floor.
 
 Restores, moves, clones, backups and pulls hold an `Allowance` for as long as their temporary data exists. It measures
 the disk's free bytes and inodes while the data is written, and once more at the end. It fails below its floor.
