@@ -15,7 +15,8 @@ import pytest
 
 from tests.check.machine import ROOT
 
-OPTIONS = ("--capture=no", "--tb=line", "--timeout=0", "-p", "no:cacheprovider")
+# pytest-rerunfailures starts a thread, and a process with threads must not fork.
+OPTIONS = ("--capture=no", "--tb=line", "--timeout=0", "-p", "no:cacheprovider", "-p", "no:rerunfailures")
 
 
 class CollectionError(Exception):
