@@ -14,8 +14,7 @@ workload's namespace: Traefik usually serves others, with a role of any name, an
 The owner's choice overrides the detection.
 
 Traefik's middlewares on an entry point, and its provider for ingress-nginx, are recognized only in its flags and
-variables. A configuration file is not read. While Traefik's CRDs exist, any user who can run its image can cause the
-detection. Every team's new Ingresses then need `ingressClassName: steersman`.
+variables. A configuration file is not read.
 """
 
 from __future__ import annotations

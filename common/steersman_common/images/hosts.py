@@ -8,9 +8,6 @@ The configuration is containerd's (see its hosts.md): a directory for each regis
 
 It is read at every pull, so a change needs no restart.
 
-The keys `server`, `host`, `capabilities`, `ca`, `client`, `skip_verify`, `header` and `override_path` work as in
-containerd. If a `hosts.toml` exists, only the certificates that it names are used.
-
 Nodes read the directories of `--registry-config-dir`, and a lab's nodes those of the machine. `steer image pull` and
 `push` first look in ~/.config/containers/certs.d, ~/.docker/certs.d and /etc/containers/certs.d.
 """

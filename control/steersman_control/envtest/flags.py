@@ -3,19 +3,7 @@
 A flag that is absent has kube-apiserver's default, not a member's. A flag that nothing here reads is reported, so a
 new one cannot be ignored silently.
 
-These flags work as in Kubernetes:
-
-- Admission: `enable-admission-plugins`, `disable-admission-plugins`, `admission-control-config-file` and
-  `default-*-toleration-seconds`. The optional plug-ins are OwnerReferencesPermissionEnforcement, NodeRestriction and
-  DenyServiceExternalIPs.
-- Authorization: `authorization-mode` with RBAC, Node or AlwaysAllow.
-- Authentication: `client-ca-file`, `token-auth-file`, `oidc-*`, `api-audiences`, `service-account-issuer` and
-  `service-account-*key-file`.
-- Audit: `audit-policy-file`, `audit-log-path` and `audit-log-max*`.
-- Addresses: `bind-address`, `advertise-address`, `service-cluster-ip-range` and `service-node-port-range`.
-- Aggregated APIs: `proxy-client-*`. `requestheader-*` affects only those servers.
-- Features: `feature-gates` that turn on an implemented gate. `runtime-config` can turn off versions of `apps`,
-  `autoscaling`, `batch` and `resource.k8s.io`.
+The help of `steer envtest` lists the flags that work.
 """
 
 from __future__ import annotations

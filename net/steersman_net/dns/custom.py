@@ -13,17 +13,8 @@ Further differences from CoreDNS:
 - Each node forwards from its own address, tries the servers in order, and does not cache their answers. With `tls://`,
   each query opens a connection.
 
-The plugins run in this order, and support these options:
-
-- `acl`: `allow`, `block`, `filter` and `drop`, with `type` and `net`. `drop` answers REFUSED. An invalid `acl` refuses
-  all queries for its zones.
-- `rewrite`: `name` with `exact`, `prefix`, `suffix`, `substring` or `regex`, and `type`. Also `stop` and `continue`.
-- `template`: `match`, `answer`, `authority`, `additional`, `rcode` and `fallthrough`. The actions are `.Name`, `.Zone`,
-  `.Class`, `.Type`, `.Group.NAME` and `index .Match N`.
-- `hosts`: inline entries, or a file that is another key of the ConfigMap. Also `ttl`, `no_reverse` and `fallthrough`.
-- `file`: a zone file that is another key of the ConfigMap, with wildcards. There are no delegations, DNSSEC or
-  transfers.
-- `forward`: addresses with ports, `tls://` and /etc/resolv.conf. Also `except`, `force_tcp` and `tls_servername`.
+docs/guides/dns.md lists the plugins and their options. An `acl`'s `drop` answers REFUSED. A zone file can have
+wildcards.
 
 `cache`, `errors`, `health`, `loadbalance`, `loop`, `prometheus`, `ready`, `reload` and the tuning options of `forward`
 are accepted and do nothing.

@@ -3,7 +3,7 @@
 A listener has one collector for all of its hosts, so only a collector that may see all namespaces gets the traces of
 Ingresses and Gateways. In the mesh, each Service has a filter chain and thus a collector of its own.
 
-Such a collector replaces the namespaces' own collectors. A collector cannot be an ExternalName Service.
+A collector for all namespaces replaces the namespaces' own. A collector cannot be an ExternalName Service.
 """
 
 from __future__ import annotations

@@ -62,10 +62,21 @@ def envtest(session: Session, /, directory: Path | None) -> None:
     directory is in ~/.cache/steersman. Files that it did not write are never replaced.
 
     As with envtest, there are no controllers or nodes. Set STEERSMAN_ENVTEST_CONTROLLERS=true to get the
-    controllers and a simulated node.
+    controllers and a simulated node. The controllers overwrite any status that a test writes to a Job or a
+    Deployment. To set the variable for one test, call `t.Setenv` before `Start`.
 
-    The controllers overwrite any status that a test writes to a Job or a Deployment. To set the variable for one test,
-    call `t.Setenv` before `Start`. KUBEBUILDER_ATTACH_CONTROL_PLANE_OUTPUT=true shows the server's log.
+    These flags of kube-apiserver work: `enable-admission-plugins`, `disable-admission-plugins`,
+    `admission-control-config-file`, `default-*-toleration-seconds`, `client-ca-file`, `token-auth-file`, `oidc-*`,
+    `api-audiences`, `service-account-issuer`, `service-account-*key-file`, `audit-policy-file`, `audit-log-path`,
+    `audit-log-max*`, `bind-address`, `advertise-address`, `service-cluster-ip-range`, `service-node-port-range` and
+    `proxy-client-*`.
+
+    The optional admission plug-ins are OwnerReferencesPermissionEnforcement, NodeRestriction and
+    DenyServiceExternalIPs. `authorization-mode` takes RBAC, Node and AlwaysAllow. `requestheader-*` affects only
+    aggregated APIs. `feature-gates` can turn on an implemented gate, and `runtime-config` can turn off versions of
+    `apps`, `autoscaling`, `batch` and `resource.k8s.io`.
+
+    To see the server's log, set KUBEBUILDER_ATTACH_CONTROL_PLANE_OUTPUT=true.
 
     \b
     Examples:

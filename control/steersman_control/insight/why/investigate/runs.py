@@ -1,6 +1,7 @@
 """Finds evidence that a workload ran without failing. Without it, going back to an earlier state is not advised.
 
-Readiness alone is no evidence, because a container without probes is ready from its start until it crashes.
+Readiness alone is no evidence, because a container without probes is ready from its start until it crashes. Such a
+container must have run for `FIRST_RUN_S`.
 """
 
 from __future__ import annotations

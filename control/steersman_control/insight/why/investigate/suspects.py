@@ -1,9 +1,6 @@
 """Ranks the recent changes to related objects, by how likely each is to have caused a problem.
 
 A change after the trouble began, such as an attempted repair, is no suspect.
-
-An undo, or pointing a rebuilt tag back, is advised only if the history shows that the workload ran without failing
-before that change. A container without probes must have run for ten seconds.
 """
 
 from __future__ import annotations
