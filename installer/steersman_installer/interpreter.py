@@ -1,4 +1,4 @@
-"""Keeps a release working after a distribution upgrade has removed its Python (ADR 042).
+"""Keeps a release working after a distribution upgrade has removed its Python.
 
 A release runs on the host's Python, which gets the distribution's security updates. It also keeps a copy:
 
@@ -7,6 +7,11 @@ A release runs on the host's Python, which gets the distribution's security upda
     saved-python/    the copy of all these
 
 This needs nothing from the release's own code, so it also protects an older release that is kept for a rollback.
+
+The copy is made when a release is activated. It has no glibc, takes 47 MiB on Debian 12, and gets no security updates.
+The alternatives are worse. Shipping a Python would need a release for every fix of Python or OpenSSL. Holding the old
+packages can block the distribution's upgrade. If the servers always ran from the copy, the host's updates would not
+reach them, and needrestart would not restart them.
 """
 
 from __future__ import annotations

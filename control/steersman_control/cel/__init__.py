@@ -4,7 +4,14 @@
     program.run({"self": document}, budget)                                                     # EvaluationError
 
 Expressions are checked against types when they are compiled, so that a typing error is reported to the rule's author,
-not to the users it is applied to. A run has a budget of steps. Why we implement it ourselves: docs/internals/decisions.
+not to the users it is applied to. A run has a budget of steps, and the only dependency, RE2, matches in linear time.
+
+Users' expressions run on the member's event loop, and no library can stop one that runs too long, not even Google's
+cel-expr-python 0.1.4. cel-python 0.5 and common-expression-language 0.10 also lack optionals, and the latter five of
+Kubernetes' libraries. They need 140 and 220 µs for two field comparisons, against 0.7 µs here.
+
+The price is that we must follow additions to Kubernetes' libraries. `tests/integration/cel/test_published_cases.py`
+runs their tests and CEL's conformance tests. Where the specification and Kubernetes disagree, we follow Kubernetes.
 """
 
 from __future__ import annotations

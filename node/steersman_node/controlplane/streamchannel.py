@@ -3,6 +3,9 @@
 Streams need their own connection, because on a slow link heartbeats would wait behind their data. But a new connection
 to such an address may reach another member, which knows nothing of the node's streams. So the agent dials until the
 member that answers confirms that it has the session. Until then, streams share the session's connection.
+
+At 1 to 4 Mbit/s, an exec on the session's connection ended the session within 17 s. A node's streams still wait behind
+each other's data.
 """
 
 from __future__ import annotations

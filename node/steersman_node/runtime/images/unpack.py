@@ -14,6 +14,10 @@ The source must deliver those again.
 
 After a network failure or a restart of the agent the lease stays, and the next pull continues the partial downloads.
 A pull that runs out of disk space is stopped, and its data is deleted.
+
+A pull spends nine tenths of its CPU time in containerd, mostly on gzip and SHA-256. With large layers unpacked in
+parallel, 1,000 MB in four layers take 20.3 s instead of 23.4 s (`python -m bench.pull`). A layer is not unpacked during
+its own download, because that needs an extractor of our own, which would handle untrusted archives as root.
 """
 
 from __future__ import annotations
