@@ -21,11 +21,11 @@ import pytest
 
 from steersman.types import Pod
 from tests.e2e.raised import BUSYBOX, Lab, eventually
-from tests.peers.kubectl.versions import Kubectl, chosen
+from tests.peers.kubectl.versions import Kubectl, oldest_and_newest
 from tests.support.patience import PATIENCE_S
 
 try:
-    KUBECTLS = chosen("")
+    KUBECTLS = oldest_and_newest()
 except LookupError:
     KUBECTLS = ()
 

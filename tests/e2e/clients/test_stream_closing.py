@@ -16,7 +16,7 @@ from steersman.v1.streams_pb2 import ExecStart, StreamFrame
 from tests.differential.engine.client import Cluster
 from tests.differential.streams.cases import Case, Runner, generate
 from tests.e2e.raised import BUSYBOX, Lab, eventually, pod
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import newest
 from tests.support.patience import wait_until
 
 pytestmark = [pytest.mark.release, pytest.mark.three_members]
@@ -26,7 +26,7 @@ def test_a_close_delivers_the_input_and_the_command_runs_to_its_end(lab: Lab, na
     # After a reset, the lab's balancer discards what it has not passed on, so no input may have to wait there.
     cases = [replace(case, size=min(case.size, 400_000)) for case in generate(seed=1, count=14)]
     with closing(Cluster(lab.topology.kubeconfig)) as api:
-        runner = Runner(api, namespace, BUSYBOX, str(chosen("")[-1].path))
+        runner = Runner(api, namespace, BUSYBOX, str(newest().path))
         runner.run(cases)
 
         def broken() -> dict[Case, list[str]]:

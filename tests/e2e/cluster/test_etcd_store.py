@@ -14,7 +14,7 @@ from steersman_control.ca import files
 from tests.e2e import labs
 from tests.e2e.raised import ROOT, Lab, deployment, eventually, service
 from tests.peers.kubectl.player import play
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import newest
 
 pytestmark = pytest.mark.release
 
@@ -60,7 +60,7 @@ def test_secrets_are_encrypted_in_etcds_files(on_etcd: Lab) -> None:
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_kubectl_works_as_on_the_embedded_store(on_etcd: Lab, scenario: str, tmp_path: Path) -> None:
-    play(on_etcd, chosen("")[-1], SCENARIO_DIRECTORY / f"{scenario}.txt", tmp_path)
+    play(on_etcd, newest(), SCENARIO_DIRECTORY / f"{scenario}.txt", tmp_path)
 
 
 def test_secrets_stay_readable_after_a_key_rotation_and_the_removal_of_the_old_key(on_etcd: Lab) -> None:

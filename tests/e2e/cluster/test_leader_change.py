@@ -13,7 +13,7 @@ import pytest
 from steersman_lab.topology import REST_PORT
 from tests.e2e.labs import assert_no_traceback, raised
 from tests.e2e.raised import STEER, Lab, eventually, pod
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import newest
 from tests.support.patience import PATIENCE_S
 
 pytestmark = pytest.mark.release
@@ -67,7 +67,7 @@ def streams(lab: Lab, directory: Path) -> Iterator[dict[str, Client]]:
     with ExitStack() as stack:
         for port, host in enumerate(lab.topology.controls, 17000):
             server = f"--server=https://{host.address}:{REST_PORT}"
-            kubectl = (str(chosen("")[-1].path), f"--kubeconfig={lab.topology.kubeconfig}", server)
+            kubectl = (str(newest().path), f"--kubeconfig={lab.topology.kubeconfig}", server)
             steer = (str(STEER), "--cluster", host.name)
             forward = start(f"{host.name} listener", *kubectl, "port-forward", "box", f"{port}:7000")
             eventually(lambda forward=forward: "Forwarding" in forward.output.read_text(), "kubectl listens")

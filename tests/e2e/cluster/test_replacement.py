@@ -15,7 +15,7 @@ from steersman import ApiError, Client
 from steersman_lab.topology import GRPC_PORT
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab, eventually
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import newest
 
 # A program that was given the first members' own addresses and outlives them: it asks now and then who they are.
 # It prints what was acknowledged; the members that it knows, and its errors, go to stderr.
@@ -150,7 +150,7 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
     lab.kill_process("node-1", "node")
     eventually(lambda: int(lab.on("node-1", sessions)) > before_restart, "the agent is back")
     argv = [
-        chosen("")[-1].path,
+        newest().path,
         "--kubeconfig",
         str(lab.topology.kubeconfig),
         "get",

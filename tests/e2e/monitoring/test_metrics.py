@@ -12,11 +12,11 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.e2e.raised import Lab, eventually, pod
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import newest
 
 pytestmark = pytest.mark.three_members
 
-KUBECTL = chosen("")[-1].path
+KUBECTL = newest().path
 Read = Callable[[str, str], str]  # member, path
 MEASURED = "/apis/metrics.k8s.io/v1beta1"
 

@@ -20,7 +20,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Lab, eventually, pod
 from tests.e2e.sampledata import Claim, file_names, repository_flags, write_file
 from tests.interruptions import run
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import newest
 
 pytestmark = pytest.mark.release
 
@@ -151,7 +151,7 @@ def test_the_way_into_the_trash_and_back(lab: Lab, namespace: str, claim: Claim,
         lab.client.create(claim.volume | {"metadata": {"name": claim.volume_name, "annotations": annotations}})
     follow(lab, refused.value.message, "admission.volumedata: steer volume restore {}")
     (tmp_path / "config").write_text(lab.steer("kubeconfig"))
-    kubectl = [chosen("")[-1].path, "--kubeconfig", tmp_path / "config", "-n", namespace, "delete", "pvc", "--all"]
+    kubectl = [newest().path, "--kubeconfig", tmp_path / "config", "-n", namespace, "delete", "pvc", "--all"]
     assert files_from_trash(lab, namespace, subprocess.check_output(kubectl, stderr=subprocess.STDOUT, text=True))
     subprocess.run(kubectl, check=True)
     wait_for_trash()

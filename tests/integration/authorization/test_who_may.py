@@ -20,7 +20,7 @@ from steersman.clock import SystemClock
 from steersman.simulation import simulate
 from steersman_control.ca import files
 from tests.integration.api.conftest import ControlPlane
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import newest, oldest_and_newest
 from tests.support.copies import quick_steer
 from tests.support.kubeconfig import write_kubeconfig
 from tests.support.objects import pod
@@ -90,7 +90,7 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plane]:
         found.stop()
 
 
-@pytest.fixture(scope="module", params=[*chosen("")], ids=str)
+@pytest.fixture(scope="module", params=[*oldest_and_newest()], ids=str)
 def version(request) -> Path:
     return Path(request.param.path)
 
@@ -203,7 +203,7 @@ async def test_an_agents_certificate_reads_what_its_pods_name(plane):
             "does not match the UID in record",
         ),
     ):
-        done = plane.kubectl(Path(chosen("")[-1].path), "agent", "create", "token", "default", *bound)
+        done = plane.kubectl(Path(newest().path), "agent", "create", "token", "default", *bound)
         assert (done.returncode, why in done.stderr) == (1, True), done.stderr
 
 

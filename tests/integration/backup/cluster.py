@@ -81,7 +81,7 @@ class BackupCluster:
         """Run kubectl or Helm. Without `helm` on the PATH, `steer package` finds one."""
         words = command.split()
         if words[0] == "kubectl":
-            words[0] = versions.chosen("")[-1].path
+            words[0] = versions.newest().path
         elif not shutil.which("helm"):
             words[:1] = [str(Path(sys.executable).with_name("steer")), "package"]
         result = subprocess.run(

@@ -31,7 +31,7 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[BackupCl
             plane.start()
             started.append(cluster := BackupCluster(plane))
             stack.callback(cluster.client.close)
-            (plane.folder / "kubectl").symlink_to(versions.chosen("")[-1].path)
+            (plane.folder / "kubectl").symlink_to(versions.newest().path)
             cluster.env["PATH"] = f"{plane.folder}{os.pathsep}{os.environ['PATH']}"
             cluster.create_namespace("shop")
         yield started

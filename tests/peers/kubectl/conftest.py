@@ -14,14 +14,14 @@ import pytest
 from tests.e2e.labs import Shared, raised
 from tests.e2e.raised import Lab
 from tests.peers.kubectl.selection import SAMPLE_WITH_KUBECTL
-from tests.peers.kubectl.versions import chosen
+from tests.peers.kubectl.versions import oldest_and_newest
 
 SCENARIOS = Path(__file__).parent / "scenarios"
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "kubectl" in metafunc.fixturenames:
-        versions = chosen("")
+        versions = oldest_and_newest()
         plays = [
             pytest.param(
                 kubectl,

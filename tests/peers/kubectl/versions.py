@@ -41,23 +41,16 @@ def found() -> tuple[Kubectl, ...]:
     return tuple(binaries[version] for version in sorted(binaries))
 
 
-def chosen(wanted: str) -> tuple[Kubectl, ...]:
-    """The oldest and the newest, by default or with "both"; "all" of them; or one version.
-
-    Raises:
-        LookupError: there is none, or not the one requested for.
-    """
+def oldest_and_newest() -> tuple[Kubectl, ...]:
+    """Return one or two versions. Raises LookupError if there is none."""
     there = found()
     if not there:
         raise LookupError("no kubectl: put one on the PATH or run scripts/setup --dev, which unpacks Debian's")
-    if wanted in ("", "both"):
-        return tuple(dict.fromkeys((there[0], there[-1])))
-    if wanted == "all":
-        return there
-    for kubectl in there:
-        if wanted == "{}.{}".format(*kubectl.version):
-            return (kubectl,)
-    raise LookupError(f"no kubectl {wanted}: there are {', '.join(map(str, there))}")
+    return tuple(dict.fromkeys((there[0], there[-1])))
+
+
+def newest() -> Kubectl:
+    return oldest_and_newest()[-1]
 
 
 def _version(path: Path) -> tuple[int, int]:
