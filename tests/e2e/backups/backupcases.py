@@ -1,4 +1,4 @@
-"""Situations in which other backup tools have failed their users. `test_backup_new_hosts.py` runs them on a lab with two nodes."""
+"""Situations in which other backup tools have failed their users. `test_backup_new_hosts.py` runs them in a lab."""
 
 from __future__ import annotations
 
