@@ -118,6 +118,19 @@ def test_compose_rm_imports_neither_the_conversion_nor_the_registry(
     assert not modules & {"steersman_cli.compose.conversion.notes", "http.client"}
 
 
+def test_the_garbage_collector_leaves_the_imports_of_a_command_alone() -> None:
+    program = """
+import gc, click
+from steersman_cli.framework.groups import LazyGroup
+group = LazyGroup(modules={"up": "apps.compose.starting"})
+collections = []
+gc.callbacks.append(lambda phase, _: collections.append(phase))
+assert group.get_command(click.Context(group), "up") and gc.isenabled()
+print(len(collections))
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "0\n"
+
+
 def test_image_list_imports_no_builder(kubeconfig: Path, tmp_path: Path) -> None:
     modules = imports_of(f"--kubeconfig {kubeconfig} image list", tmp_path)
 

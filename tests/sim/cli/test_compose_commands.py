@@ -45,6 +45,22 @@ def test_images_splits_names_into_repository_and_tag(start, compose):
     assert "no such service: d" in compose("images d", 1)
 
 
+def test_images_lists_the_pods_once_and_no_workloads(start, compose, monkeypatch):
+    start(web=SERVICE)
+    kinds = []
+    list_objects = AsyncClient.list
+
+    def recorded(client, kind, *arguments, **options):
+        kinds.append(getattr(kind, "KIND", kind))
+        return list_objects(client, kind, *arguments, **options)
+
+    monkeypatch.setattr(AsyncClient, "list", recorded)
+
+    compose("images web")
+
+    assert sorted(kinds) == ["Node", "Pod", "configmaps"]
+
+
 def test_stats_shows_usage_against_the_limit(start, compose, measured):
     start(web=SERVICE | {"mem_limit": str(64 << 20)}, db=SERVICE)
     measured.add("web")
