@@ -1,4 +1,4 @@
-"""The parts of the suite `mutants` that need no root: the sample, the choice of tests, and the verdict."""
+"""The parts of the mutation tests that need no root: the sample, the choice of tests, and the verdict."""
 
 from types import ModuleType
 
