@@ -10,8 +10,6 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from steersman_installer.host import FILES
-
 LOCK_FILE: Final = Path("steersman_servers/installer/requirements.lock")  # from site-packages
 SERVER_MODULES: Final = (
     "steersman_servers",
@@ -27,7 +25,7 @@ def add_to(site: Path, lock_file: Path) -> None:
     """Add what 0.9.0's installers look for to a new release's site-packages."""
     (site / LOCK_FILE).parent.mkdir(parents=True)
     shutil.copy(lock_file, site / LOCK_FILE)
-    shutil.copy(FILES / "steersman_servers.py", site / "steersman_servers" / "__init__.py")
+    shutil.copy(Path(__file__).with_name("_former_names.py"), site / "steersman_servers" / "__init__.py")
 
 
 def is_used_by(release: Path) -> bool:
