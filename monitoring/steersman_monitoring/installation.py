@@ -135,7 +135,8 @@ async def wait(client: AsyncClient, seconds: float | None, progress: Callable[[s
     began = last_poll = now()
     waited = 0.0
     reported: dict[str, float] = {}
-    while (current := await status(client)) is not None:
+    is_over = False
+    while (current := await status(client, only_parts=not is_over)) is not None:
         if await _adapt_to_old_alertmanager(client, current, progress):
             continue
         for part in current.parts:
@@ -149,9 +150,13 @@ async def wait(client: AsyncClient, seconds: float | None, progress: Callable[[s
         if not any(part.downloading for part in current.parts):
             waited += now() - last_poll
         last_poll = now()
-        if all(part.ready or part.failed for part in current.parts) or (seconds is not None and waited >= seconds):
+        is_complete = is_over  # only the last poll reads the whole state
+        is_late = seconds is not None and waited >= seconds
+        is_over = is_late or all(part.ready or part.failed for part in current.parts)
+        if not is_over:
+            await asyncio.sleep(POLL_S)
+        elif is_complete:
             break
-        await asyncio.sleep(POLL_S)
     return current
 
 

@@ -138,8 +138,8 @@ class Status:
         return lines + [f"Problem: {finding}" for finding in self.failing_receivers]
 
 
-async def status(client: AsyncClient) -> Status | None:
-    """The current state; None if monitoring is not installed. Raises ApiError."""
+async def status(client: AsyncClient, *, only_parts: bool = False) -> Status | None:
+    """The current state; None if monitoring is not installed. `only_parts` saves most requests. Raises ApiError."""
     deployments = {deployment.name: deployment for deployment in await client.list(Deployment, NAMESPACE)}
     saved = await recorded(client)
     if "grafana" not in deployments and not saved:
@@ -164,9 +164,12 @@ async def status(client: AsyncClient) -> Status | None:
         and (delay := await publication.delay(client, ingress))
     ):
         parts["grafana"] = replace(parts["grafana"], ready=False, problem=delay.reason, failed=delay.is_final)
-    warnings = await _placement_warnings(client)
+    warnings: tuple[str, ...] = ()
     if standby.NAME in parts and standby.NAME in deployments:
-        warnings += await _standby_warnings(client, settings, deployments[standby.NAME], parts)
+        warnings = await _standby_warnings(client, settings, deployments[standby.NAME], parts)
+    if only_parts:
+        return Status(tuple(parts.values()), "", "")
+    warnings = await _placement_warnings(client) + warnings
     current = Status(tuple(parts.values()), "", "", warnings, await autoscaler.connection(client))
     if "grafana" in parts and "grafana" in deployments:
         secret = await client.get("secrets", "grafana", NAMESPACE)

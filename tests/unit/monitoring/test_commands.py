@@ -19,7 +19,7 @@ async def revert(monkeypatch, *later):
     """Return the error, and the states that the command did not wait for. The last state lasts."""
     remaining = list(later)
 
-    async def status(_client):
+    async def status(_client, **_options):
         return Status((remaining.pop(0) if remaining else later[-1],), "", "")
 
     async def install(*_):

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -157,9 +158,9 @@ async def test_a_crash_loop_fails_with_the_last_line_of_the_log():
 @pytest.mark.parametrize(("image", "ready"), [("grafana:13", True), ("", False)])
 async def test_the_timeout_does_not_run_during_a_download(monkeypatch, image, ready):
     waiting = Part("grafana", ready=False, problem="node-1 is downloading grafana:13", downloading=image)
-    parts = iter([waiting] * 5 + [replace(waiting, ready=True, downloading="")])
+    parts = iter([waiting] * 5 + [replace(waiting, ready=True, downloading="")] * 2)
 
-    async def status(_client):
+    async def status(_client, **_options):
         return Status((next(parts),), "", "secret")
 
     monkeypatch.setattr(installation, "status", status)
@@ -167,3 +168,22 @@ async def test_the_timeout_does_not_run_during_a_download(monkeypatch, image, re
     lines = []
     assert (await installation.wait(None, 0.001, lines.append)).ready == ready
     assert (waiting.problem in lines) == ready
+
+
+async def test_only_the_last_poll_reads_more_than_the_parts(cluster, monkeypatch):
+    expected = await installed(cluster, Settings())
+    read_connection = AsyncMock(wraps=state.autoscaler.connection)
+    monkeypatch.setattr(state.autoscaler, "connection", read_connection)
+    starting = Part("prometheus", ready=False)
+    earlier = [starting] * 3
+    part_of = state._part
+
+    async def part(client, deployment):
+        return earlier.pop() if earlier else await part_of(client, deployment)
+
+    monkeypatch.setattr(state, "_part", part)
+    monkeypatch.setattr(installation, "POLL_S", 0)
+
+    assert await installation.wait(cluster.async_client, None, print) == expected
+    assert not earlier
+    assert read_connection.await_count == 1
