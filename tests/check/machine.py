@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-WITHOUT_ROOT: Final = ("tests/unit", "tests/sim")  # the tests of all other directories need root
+WITHOUT_ROOT: Final = ("tests/unit", "tests/sim")  # the tests of all other directories in tests/ need root
 NEEDS_PRIVILEGES: Final = (
     "these tests create network namespaces and containers, so they need root, and --privileged in a container"
 )
@@ -24,7 +24,8 @@ def is_privileged() -> bool:
 
 def needs_root(path: str) -> bool:
     """Return whether a path or a test's id, relative to the clone, includes tests that need root."""
-    return not f"{path}/".startswith(tuple(f"{directory}/" for directory in WITHOUT_ROOT))
+    directories = path.split("/")[:2]
+    return directories[0] in ("tests", ".") and "/".join(directories) not in WITHOUT_ROOT
 
 
 def source_files(*patterns: str, root: Path = ROOT) -> list[str]:

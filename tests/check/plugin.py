@@ -33,7 +33,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+def pytest_load_initial_conftests(early_config: pytest.Config, args: list[str]) -> None:
+    if early_config.pluginmanager.has_plugin("xdist"):  # users run the examples' tests without it
+        args.insert(0, "--dist=worksteal")  # keeps the tests of a module together for as long as possible
     depth.options.seed = early_config.known_args_namespace.seed
     depth.options.scale = early_config.known_args_namespace.scale
 

@@ -61,10 +61,11 @@ def release_parts(options: Sequence[str]) -> list[list[Step]]:
 
 def paths(targets: Sequence[str], options: Sequence[str]) -> list[Step]:
     """Return a step for the targets that need no root, and one for the others. A single step prints to the terminal."""
-    if "tests" in targets:
-        targets = [*WITHOUT_ROOT, *ALL_WITH_SERVERS]
     plain = [target for target in targets if not needs_root(target)]
     privileged = [target for target in targets if needs_root(target)]
+    if "tests" in targets:
+        plain = list(WITHOUT_ROOT)
+        privileged = list(ALL_WITH_SERVERS)
     is_logged = bool(plain and privileged)
     if is_logged:
         options = [*LOGGED, *options]

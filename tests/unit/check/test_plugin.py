@@ -23,6 +23,13 @@ def test_a_path_selects_its_tests_of_every_tier():
     assert collected("tests/e2e") == ["test_commit", "test_release", "test_unbounded"]
 
 
+def test_the_tests_of_an_example_need_neither_root_nor_our_other_plug_ins(monkeypatch):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-p asyncio")
+    write("examples/controller/test_a.py", PASSES)
+    result = run_pytest("examples/controller")
+    assert result.returncode == 0, result.stdout
+
+
 def test_each_case_is_either_in_the_sample_or_in_the_release():
     write(
         "tests/unit/test_a.py",
