@@ -107,8 +107,9 @@ def test_needrestart_announces_the_agents_restart(tmp_path, python_status, expec
     system._configure_needrestart(host)
     programs = host.layout.current / "bin"
     programs.mkdir(parents=True)
+    print_action = 'for last; do :; done; case $last in import*) ;; *) echo "$last" ;; esac'
     for name, status in (("python3", python_status), ("systemctl", 0)):
-        (programs / name).write_text(f'#!/bin/sh\nfor last; do :; done; echo "$last"; exit {status}\n')
+        (programs / name).write_text(f"#!/bin/sh\n{print_action}; exit {status}\n")
         (programs / name).chmod(0o755)
     hook = tmp_path / "needrestart/restart.d/steersman-node.service"
     assert subprocess.check_output([hook], env={"PATH": str(programs)}, text=True).split() == expected

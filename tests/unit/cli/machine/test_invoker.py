@@ -34,8 +34,8 @@ def nobody(monkeypatch):
     return variables
 
 
-def test_a_home_variable_that_names_another_users_directory_is_ignored(nobody, tmp_path):
-    nobody["HOME"] = str(tmp_path)
+def test_a_home_variable_that_names_another_users_directory_is_ignored(nobody):
+    nobody["HOME"] = "/"
     assert invoker.current().home == Path(pwd.getpwnam("nobody").pw_dir)
 
 
