@@ -46,7 +46,7 @@ def qemu_command(directory: Path, commands: str, *kernel_arguments: str) -> list
 
 
 def pytest_in_guest(*arguments: str) -> str:
-    options = ("-v", "-p", "no:cacheprovider", "--basetemp=/run/tests")
+    options = ("-v", "--color=no", "-p", "no:cacheprovider", "--basetemp=/run/tests")
     return f".venv/bin/python -m pytest {shlex.join([*options, *arguments])} && echo {PASSED}"
 
 
