@@ -12,7 +12,7 @@ from tests.support.releases import RELEASES, ROOT
 PAGES = sorted(source_files("README.md", "SECURITY.md", "CONTRIBUTING.md", "ansible/*.md", "docs/*.md", "sdk/*.md"))
 ABOUT_VERSIONS = ("docs/operating/upgrade.md", "docs/operating/older-data.md")
 # A measured figure names the version that was measured.
-MEASURED = re.compile(r"release candidate of|\| This version \|")
+MEASURED = re.compile(r"release candidate of|^docs/reference/performance\.md: ")
 OLD_VERSION = re.compile(rf"(?<![\w.])v?({'|'.join(map(re.escape, RELEASES))})(?!\.?\w)")
 SECOND_BEHAVIOUR = re.compile(
     r"\bwithout (the|this|that) \[?default\b|\bwith the \[?default\]?(\(\S+\))? `[a-z-]+`"

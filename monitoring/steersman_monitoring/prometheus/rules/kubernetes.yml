@@ -5,6 +5,7 @@
 # - Goroutines, PLEG, the kubelet's API requests, network programming, volume scheduling and deprecated resources,
 #   because Steersman has no such internals.
 # - Hosts' metrics (node_*) without node-exporter. Some also need kubernetes-mixin's node:* rules.
+# - CPU, memory and I/O pressure, because agents do not report container_pressure_*.
 # - CoreDNS. Steersman's dashboard Network shows its own DNS server.
 # These differ:
 # - The controller manager and the scheduler are part of the member, and the proxy is part of the agent. The rules below
