@@ -34,7 +34,7 @@ UNPRIVILEGED: Final = "--bounding-set=-sys_admin,-net_admin,-chown,-mknod"
 
 
 class Kind(Enum):
-    """Steps that compute take turns on the cores. The others wait for much of their time, and run beside them."""
+    """Decides a step's privileges, and how it ends with the check."""
 
     COMPUTING = auto()
     INSTALLING = auto()
@@ -46,7 +46,7 @@ class Step:
     """A command, whose output goes to a log file, or else to the terminal.
 
     Attributes:
-        cores: how many a computing step keeps busy.
+        cores: how many are reserved for the step. It starts when one is free.
         after: a step that must pass first.
     """
 

@@ -43,10 +43,11 @@ def commit(options: Sequence[str]) -> list[Step]:
 def merge(options: Sequence[str]) -> list[Step]:
     """The linters run while apt installs the tests' programs. Some unit tests use these programs too, if they exist."""
     set_up = Step("set-up", ["scripts/setup", "--check"], Kind.INSTALLING)
-    tests = [*commit(options), _with_servers("servers", [*LOGGED, *ALL_WITH_SERVERS, *NOT_RELEASE, *options])]
-    for step in tests:
-        step.after = set_up
-    return [set_up, *lint(), *tests]
+    servers = _with_servers("servers", [*LOGGED, *ALL_WITH_SERVERS, *NOT_RELEASE, *options])
+    servers.cores = CORES // 2  # more work beside them would only keep their labs running for longer
+    (unit,) = commit(options)
+    servers.after = unit.after = set_up
+    return [set_up, servers, *lint(), unit]
 
 
 def release_parts(options: Sequence[str]) -> list[list[Step]]:

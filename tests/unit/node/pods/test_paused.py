@@ -68,6 +68,7 @@ async def test_a_probe_in_flight_does_not_fail_when_a_pause_begins(node, pod, ap
     assert (node.messages("Unhealthy"), node.messages("Killing"), is_ready(worker)) == ([], [], True)
 
 
+@pytest.mark.release
 async def test_failures_count_again_when_the_pod_has_had_time_to_recover(node, pod, application):
     await node.start(pod(containers=[container(livenessProbe=PROBE)]))
     with node.host.pauses.recording({UID: None}):

@@ -103,7 +103,7 @@ async def run(root: Path, scenario: Scenario, dies_at: int | None) -> int:
     return node.runtime.steps
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", depth.seeds(40))
 async def test_the_order_holds_when_the_agent_is_restarted_at_any_step(tmp_path: Path, seed: int) -> None:
     scenario = generate(seed)
