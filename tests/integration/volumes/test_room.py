@@ -8,7 +8,8 @@ import io
 import json
 import os
 import shutil
-import signal
+import subprocess
+import sys
 import tarfile
 from collections.abc import AsyncIterator, Iterable
 from pathlib import Path
@@ -24,7 +25,6 @@ from steersman_node.host.commands import run
 from steersman_node.host.isolation import in_thread
 from steersman_node.state.assignments import Assignments
 from steersman_node.state.persistentvolumes import PersistentVolume
-from steersman_node.volumes.copying import filecopy
 from steersman_node.volumes.diskimages import diskimage
 from steersman_node.volumes.files import archives
 from steersman_node.volumes.records import deletion, provisioned, staging
@@ -288,18 +288,23 @@ async def test_what_a_killed_agent_left_is_deleted_before_the_trash(host: Host) 
     await assert_trash_stays(host)
 
 
-@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
-def test_a_copy_ends_with_a_killed_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(filecopy, "COPY", ("sh", "-c", 'echo $$ >"$1.new"; mv "$1.new" "$1"; exec sleep 60'))
-    if (agent := os.fork()) == 0:
+# Not a fork of the test's process: gRPC's threads can crash in the child.
+COPYING_AGENT = """
+import sys
+from pathlib import Path
+from steersman_node.volumes.copying import filecopy
+filecopy.COPY = ("sh", "-c", 'echo $$ >"$1.new"; mv "$1.new" "$1"; exec sleep 600')
+filecopy.copy_directory(Path(sys.argv[1]), Path(sys.argv[1], "pid"), lambda: None)
+"""
+
+
+def test_a_copy_ends_with_a_killed_agent(tmp_path: Path) -> None:
+    with subprocess.Popen([sys.executable, "-c", COPYING_AGENT, tmp_path]) as agent:
         try:
-            filecopy.copy_directory(tmp_path, tmp_path / "pid", lambda: None)
+            wait_until((tmp_path / "pid").exists)
         finally:
-            os._exit(1)
-    wait_until((tmp_path / "pid").exists)
+            agent.kill()
     command_line = Path("/proc", (tmp_path / "pid").read_text().strip(), "cmdline")
-    os.kill(agent, signal.SIGKILL)
-    os.waitpid(agent, 0)
 
     def has_ended() -> bool:
         try:
