@@ -6,12 +6,13 @@ Nothing slow is imported at the top, so Ctrl-C exits without a traceback even wh
 
 from __future__ import annotations
 
-import gc
 import os
 import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+from steersman_cli.framework.collector import importing_for_good
 
 
 def main() -> None:
@@ -39,14 +40,12 @@ def _run(words: list[str], name: str) -> int:
 
 @contextmanager
 def _loading() -> Iterator[None]:
-    """Exit at once on Ctrl-C, and keep the imported objects from the garbage collector, because they live until exit."""
+    """Exit at once on Ctrl-C during a stage of imports."""
     interrupt = signal.getsignal(signal.SIGINT)
     if interrupt is not signal.SIG_IGN:  # a script's background jobs ignore SIGINT
         signal.signal(signal.SIGINT, lambda *_: os._exit(130))
-    gc.disable()
-    yield
-    gc.freeze()
-    gc.enable()
+    with importing_for_good():
+        yield
     signal.signal(signal.SIGINT, interrupt)
 
 

@@ -6,7 +6,6 @@ The entry-point group `steersman.commands` adds commands to `steer`, and `steers
 
 from __future__ import annotations
 
-import gc
 import sys
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
@@ -15,6 +14,8 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import click
+
+from steersman_cli.framework.collector import importing_for_good
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoints
@@ -51,16 +52,11 @@ def _with_full_summaries(command: click.Command) -> click.Command:
     return command
 
 
-def _import_for_good(name: str) -> ModuleType:
-    """Import a module, and keep the garbage collector from searching its objects, which live until exit."""
-    if name in sys.modules or not gc.isenabled():
+def _import_once(name: str) -> ModuleType:
+    if name in sys.modules:  # freezing again would keep a running program's garbage for ever
         return import_module(name)
-    gc.disable()
-    try:
+    with importing_for_good():
         return import_module(name)
-    finally:
-        gc.freeze()
-        gc.enable()
 
 
 class CommandWithTables(click.Command):
@@ -112,7 +108,7 @@ class LazyGroup(click.Group):
     def _load(self, ctx: click.Context, name: str) -> click.Command | None:
         if name not in self._modules:
             return super().get_command(ctx, name)
-        module = _import_for_good(f"steersman_cli.commands.{self._modules[name]}")
+        module = _import_once(f"steersman_cli.commands.{self._modules[name]}")
         attribute = name.replace("-", "_")
         command: click.Command = getattr(module, attribute, None) or getattr(module, f"{attribute}_")
         return command
