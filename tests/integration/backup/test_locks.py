@@ -34,7 +34,6 @@ os.setuid(int(user))
 restic.LOCK_WAIT_S = 0
 restic.Restic(repository, None, ["--no-cache"], records=Path(records)).run(*command)
 """
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
 
 @pytest.fixture
@@ -90,7 +89,6 @@ def prunes(restic: Restic) -> bool:
 
 
 @pytest.mark.sample(1)
-@needs_root
 def test_another_users_backup_keeps_its_lock(restic: Restic, directory: Path) -> None:
     subprocess.run(["chown", "-R", str(NOBODY), directory], check=True)
     with running_backup(restic, directory):
@@ -101,7 +99,6 @@ def test_another_users_backup_keeps_its_lock(restic: Restic, directory: Path) ->
 
 
 @pytest.mark.release
-@needs_root
 def test_a_backup_in_another_pid_namespace_keeps_its_lock(restic: Restic, directory: Path) -> None:
     with running_backup(restic, directory):
         before = locks_in(directory)
@@ -166,7 +163,6 @@ def test_an_unreadable_lock_lives_for_30_minutes(restic: Restic, directory: Path
     assert prunes(restic)
 
 
-@needs_root
 def test_a_prune_stops_for_a_lock_that_appears_while_restic_starts(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -256,7 +256,6 @@ def test_a_missing_program_repository_or_password_is_explained(monkeypatch: pyte
         Restic("/backups")
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 def test_root_leaves_a_repository_usable_for_its_owner(restic: Restic, tmp_path: Path) -> None:
     repository, outside = Path(restic.repository), tmp_path / "outside"
     subprocess.run(("chown", "-R", "65534:65534", repository), check=True)
@@ -269,7 +268,6 @@ def test_root_leaves_a_repository_usable_for_its_owner(restic: Restic, tmp_path:
     assert outside.stat().st_uid == 0
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 def test_a_schedule_names_the_repair_for_files_of_root(restic: Restic) -> None:
     subprocess.run(("chown", "-R", "65534:65534", restic.repository), check=True)
     Path(restic.repository, "index", "ab").touch(mode=0o400)

@@ -1,7 +1,6 @@
 """The checks of a machine, on real faults in mount and network namespaces. Where it can, a test also runs the printed fix."""
 
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -10,7 +9,6 @@ import pytest
 
 from steersman_node.checks.kernel import FEATURES
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs namespaces")
 STEER = Path(sys.executable).with_name("steer")
 
 # Everything that a script may write to is a private mount. `fix` runs the fixes of the last `check`.

@@ -1,7 +1,6 @@
 """`steer doctor --registry` in the test world."""
 
 import json
-import os
 import sys
 from pathlib import Path
 
@@ -9,7 +8,7 @@ import pytest
 
 from tests.world import World, names
 
-pytestmark = [pytest.mark.release, pytest.mark.skipif(os.geteuid() != 0, reason="needs namespaces")]
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(scope="module")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
@@ -45,7 +44,6 @@ def client_users(port: int) -> set[int]:
     return {int(row[7]) for row in rows if row[2] == f"0100007F:{port:04X}" and row[3] == syn_sent}
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as the proxy's user")
 async def test_probe_has_the_user_by_which_network_policies_recognize_the_proxy(site: Site) -> None:
     with silent_port() as port:
         site.node.service("web", port)
