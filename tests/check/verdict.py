@@ -12,6 +12,7 @@ from tests.check import needs
 from tests.support import depth
 
 PRINTED_FAILURES = 10  # with --live; further ones probably have the same cause
+PRINTED_STDERR = 5000  # characters of each, for the traceback of a child process
 
 
 class Verdict:
@@ -36,7 +37,8 @@ class Verdict:
         elif report.failed:
             self._failed[report.nodeid] = None
             if self._is_live and len(self._failed) <= PRINTED_FAILURES:
-                print(f"--- {report.nodeid} failed:\n{report.longreprtext}", file=sys.stderr, flush=True)
+                texts = (f"--- {report.nodeid} failed:", report.longreprtext, report.capstderr[-PRINTED_STDERR:])
+                print(*filter(None, texts), sep="\n", file=sys.stderr, flush=True)
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         self.pytest_runtest_logreport(report)

@@ -61,6 +61,7 @@ def start(folder: Path, prefix: Sequence[str] = ()) -> tuple[Path, subprocess.Po
             pass_fds=[listener.fileno()],
             cwd=Path(__file__).resolve().parents[2],
             stdin=subprocess.DEVNULL,
+            process_group=0,  # after Ctrl-C, the teardowns need it
         )
     program.write_text(CLIENT.format(socket=str(address)))
     program.chmod(0o755)
