@@ -14,6 +14,7 @@ import asyncio
 import json
 import os
 import subprocess
+import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
@@ -206,7 +207,7 @@ def instructions(versions: Sequence[str], row_names: Sequence[str], rounds: int)
         prepare_environment(())
     checkouts = {CURRENT: ROOT}
     for version in versions:
-        checkouts[version] = released_steer(RELEASES.get(version, version)).parents[2]
+        checkouts[version] = released_steer(RELEASES.get(version, version), Path(sys.executable)).parents[2]
     current: dict[str, list[float]] = {}
     for version, checkout in checkouts.items():
         for name, counts in _measure(checkout, names, rounds):
