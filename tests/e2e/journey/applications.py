@@ -18,7 +18,6 @@ from tests.e2e.monitored.applications import RESOURCES, document, host_of, ingre
 
 IMAGE: Final = "registry.lab/journey/applications:1"
 HTTP_PORT: Final = 8080
-PUBLISHED_PORTS: Final = {FRONT.name: 8082}
 CLAIMS: Final = {LEDGER: "ledger/data-ledger-0", NOTES: "notebook/data", SHOP: "shop/db"}
 WEB_REPLICAS: Final = 2
 REQUESTS_PER_POD: Final = 2  # a second
@@ -133,6 +132,15 @@ def notes_certificate() -> Document:
     return document("v1", "Secret", f"{host}-tls", type="kubernetes.io/tls", stringData=files)
 
 
+def front_entrance() -> list[Document]:
+    """A node port for `front`. A published port would answer only on the pod's node, so no request would be routed."""
+    selector = {"compose.steersman.io/service": FRONT.name}
+    node_port = service(f"{FRONT.name}-public", 80, HTTP_PORT)
+    node_port["spec"] |= {"type": "NodePort", "selector": selector}
+    policy = {"podSelector": {"matchLabels": selector}, "ingress": [{"ports": [{"port": HTTP_PORT}]}]}
+    return [node_port, document("networking.k8s.io/v1", "NetworkPolicy", f"{FRONT.name}-public", spec=policy)]
+
+
 def compose_file(directory: Path, version: int) -> Path:
     """Write the Compose project. `front` is slow to start, and only `notes` changes with the version."""
     common = {"image": IMAGE, "restart": "always", "stop_grace_period": "2s"}
@@ -143,10 +151,7 @@ def compose_file(directory: Path, version: int) -> Path:
         "volumes": ["data:/data"],
         "x-ports": [f"{host_of(NOTES.name)}:{HTTP_PORT}/https"],
     }
-    front = {
-        "command": ["sh", "-c", f"mkdir /tmp/www; echo 1 >/tmp/www/index.html; sleep {FRONT.start_s}; {SERVE}"],
-        "ports": [f"{PUBLISHED_PORTS[FRONT.name]}:{HTTP_PORT}"],
-    }
+    front = {"command": ["sh", "-c", f"mkdir /tmp/www; echo 1 >/tmp/www/index.html; sleep {FRONT.start_s}; {SERVE}"]}
     project = {
         "name": NOTES.namespace,
         "services": {NOTES.name: common | notes, FRONT.name: common | front},

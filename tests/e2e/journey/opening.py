@@ -26,7 +26,7 @@ def turn_everything_on(cluster: Cluster, receiver: Receiver) -> None:
         cluster.apply(document("v1", "Namespace", namespace))
         cluster.apply(*objects, namespace=namespace)
     cluster.steer("compose", "-f", str(applications.compose_file(cluster.directory, 1)), "up", "--detach")
-    cluster.apply(applications.notes_certificate(), namespace=NOTES.namespace)
+    cluster.apply(applications.notes_certificate(), *applications.front_entrance(), namespace=NOTES.namespace)
     urls = ("--notify", receiver.url, "--heartbeat-url", receiver.heartbeat_url)
     cluster.steer("monitoring", "install", "--storage", "256Mi", "--service-type", "ClusterIP", *urls)
     schedule_backups(cluster)

@@ -18,9 +18,9 @@ from typing import Final
 from steersman.types import Service
 from steersman_lab.registry_images import in_thread
 from tests.e2e.datahistories import database
-from tests.e2e.journey.applications import PUBLISHED_PORTS
 from tests.e2e.journey.cluster import Cluster
 from tests.e2e.journey.record import (
+    FRONT,
     HOLD_S,
     LEDGER,
     NOTES,
@@ -145,10 +145,10 @@ def _port(cluster: Cluster, app: Application) -> int:
     """The port at which every node serves an application."""
     if app in (NOTES, SHOP):
         return 443
-    if app is not LEDGER and app.name not in PUBLISHED_PORTS:
+    if app not in (LEDGER, FRONT):
         return 80
-    ports = [port for service in cluster.client.list(Service, app.namespace) for port in service.spec.ports]
-    return next(port.node_port for port in ports if port.node_port and port.port == PUBLISHED_PORTS.get(app.name, 5432))
+    (service,) = (each for each in cluster.client.list(Service, app.namespace) if each.spec.type == "NodePort")
+    return service.spec.ports[0].node_port
 
 
 def _query(address: str, port: int, statement: str) -> str:
