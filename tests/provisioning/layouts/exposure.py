@@ -3,21 +3,44 @@
 from __future__ import annotations
 
 import http.client
+import json
 import re
 import socket
+import time
 from collections.abc import Callable, Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import TypeVar
 
 from steersman_lab.balancer import enter_network
+from steersman_lab.images import BuiltImage
+from steersman_monitoring.targets import POOLS
+from steersman_monitoring.verification import HEALTH_PATH
+from tests.e2e.monitored.programs import stand_in
+from tests.e2e.raised import eventually
 from tests.provisioning.layouts.layout import Layout
-from tests.provisioning.plays import ROOT
+from tests.provisioning.plays import COMMAND_S, ROOT
 
 T = TypeVar("T")
 LOGIN_PAGE = "<input type=password>"
 SSH_PORT = 22
 TIMEOUT_S = 10.0
+
+
+def with_login(port: int) -> BuiltImage:
+    """A server whose one page has a login, and passes the checks of `steer monitoring install`."""
+    targets = [{"scrapePool": pool, "health": "up"} for pool in POOLS]
+    data = {
+        "activeTargets": targets,
+        "resultType": "vector",
+        "result": [{"metric": {}, "value": [time.time(), "1"], "values": []}],
+    }
+    paths = ("/index.html", "/-/ready", "/api/v1/targets", "/api/v1/query", "/api/health", HEALTH_PATH)
+    return stand_in(port, *paths, answer=json.dumps({"status": "success", "data": data, "page": LOGIN_PAGE}))
+
+
+def await_page(layout: Layout, request: str, text: str) -> None:
+    eventually(lambda: text in layout.attempt(None, f"curl -skm 5 {request}").stdout, request, COMMAND_S, every=1)
 
 
 def listed_ports(protocol: str, roles: Collection[str]) -> set[int]:

@@ -6,23 +6,16 @@ Prometheus and Grafana are stand-ins. Every one of them, and every service that 
 
 from __future__ import annotations
 
-import json
-import time
-
 import pytest
 
-from steersman_lab.images import BuiltImage
 from steersman_monitoring.images import GRAFANA_IMAGE, PROMETHEUS_IMAGE
-from steersman_monitoring.targets import POOLS
-from steersman_monitoring.verification import HEALTH_PATH
 from tests.e2e.compose.comparison import write_archive
 from tests.e2e.monitored.programs import stand_in
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import give
 from tests.provisioning.layouts import exposure
-from tests.provisioning.layouts.exposure import LOGIN_PAGE, SSH_PORT
+from tests.provisioning.layouts.exposure import LOGIN_PAGE, SSH_PORT, await_page, with_login
 from tests.provisioning.layouts.layout import Layout
-from tests.provisioning.plays import COMMAND_S
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(1800)]
 HOSTS = (1, 0)
@@ -41,22 +34,6 @@ OWN_CERTIFICATE = f"""
 openssl req -x509 -newkey rsa:2048 -nodes -keyout tls.key -out tls.crt -subj /CN=test -addext subjectAltName=DNS:{GRAFANA_HOST}
 steer create secret tls steersman-grafana-tls -n steersman-monitoring --cert tls.crt --key tls.key
 """
-
-
-def with_login(port: int) -> BuiltImage:
-    """A server whose one page has a login, and passes the checks of `steer monitoring install`."""
-    targets = [{"scrapePool": pool, "health": "up"} for pool in POOLS]
-    data = {
-        "activeTargets": targets,
-        "resultType": "vector",
-        "result": [{"metric": {}, "value": [time.time(), "1"], "values": []}],
-    }
-    paths = ("/index.html", "/-/ready", "/api/v1/targets", "/api/v1/query", "/api/health", HEALTH_PATH)
-    return stand_in(port, *paths, answer=json.dumps({"status": "success", "data": data, "page": LOGIN_PAGE}))
-
-
-def await_page(layout: Layout, request: str, text: str) -> None:
-    eventually(lambda: text in layout.attempt(None, f"curl -skm 5 {request}").stdout, request, COMMAND_S, every=1)
 
 
 def await_login(layout: Layout, host: str) -> None:
