@@ -13,7 +13,19 @@ from steersman_control.ca.certificates import CertificateAuthority
 from steersman_lab import images
 from steersman_lab.drill.applications import deployment, pod, service, stateful_set
 from tests.e2e.datahistories import classes, database
-from tests.e2e.journey.record import BAD_VERSION, FRONT, HOLD_S, LEDGER, NOTES, REPORTS, SCALE_DOWN_S, SHOP, SITE, WEB
+from tests.e2e.journey.record import (
+    BAD_VERSION,
+    FRONT,
+    HOLD_S,
+    LEDGER,
+    NOTES,
+    REPORTS,
+    SCALE_DOWN_S,
+    SHOP,
+    SITE,
+    WEB,
+    Application,
+)
 from tests.e2e.monitored.applications import RESOURCES, document, host_of, ingress
 
 IMAGE: Final = "registry.lab/journey/applications:1"
@@ -123,9 +135,9 @@ def job_spec(script: str) -> Document:
     return {"template": {"spec": pod("", script, restartPolicy="Never", container={"image": IMAGE})["spec"]}}
 
 
-def notes_certificate() -> Document:
+def certificate(app: Application) -> Document:
     """The owner's own certificate for the host in `x-ports`, because the cluster has no ACME CA."""
-    host = host_of(NOTES.name)
+    host = host_of(app.name)
     authority, _ = CertificateAuthority.create(SystemClock(), "owner")
     pair = authority.issue_member(host, [host])
     files = {"tls.crt": pair.certificate.decode(), "tls.key": pair.key.decode()}

@@ -8,7 +8,7 @@ from steersman_lab import registry_images
 from tests.e2e.datahistories import classes
 from tests.e2e.journey import applications
 from tests.e2e.journey.cluster import Cluster
-from tests.e2e.journey.record import NOTES
+from tests.e2e.journey.record import FRONT, NOTES, SHOP
 from tests.e2e.journey.visitors import Visitor
 from tests.e2e.monitored.applications import document
 from tests.e2e.monitored.programs import default_images
@@ -26,7 +26,9 @@ def turn_everything_on(cluster: Cluster, receiver: Receiver) -> None:
         cluster.apply(document("v1", "Namespace", namespace))
         cluster.apply(*objects, namespace=namespace)
     cluster.steer("compose", "-f", str(applications.compose_file(cluster.directory, 1)), "up", "--detach")
-    cluster.apply(applications.notes_certificate(), *applications.front_entrance(), namespace=NOTES.namespace)
+    cluster.apply(*applications.front_entrance(), namespace=FRONT.namespace)
+    for app in (NOTES, SHOP):
+        cluster.apply(applications.certificate(app), namespace=app.namespace)
     urls = ("--notify", receiver.url, "--heartbeat-url", receiver.heartbeat_url)
     cluster.steer("monitoring", "install", "--storage", "256Mi", "--service-type", "ClusterIP", *urls)
     schedule_backups(cluster)
