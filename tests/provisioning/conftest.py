@@ -28,7 +28,8 @@ def site(
 ) -> Iterator[Site]:
     """As many hosts as the file's HOSTS says; taking them down must leave nothing. The parameter is their IP family."""
     control, nodes = request.module.HOSTS
-    made = Site(control, nodes, tmp_path_factory.mktemp("home"), ip_family=getattr(request, "param", "ipv4"))
+    family, devices = getattr(request, "param", "ipv4"), getattr(request.module, "DEVICES", ())
+    made = Site(control, nodes, tmp_path_factory.mktemp("home"), ip_family=family, devices=devices)
     clear_abandoned()
     made.lab.down()
     claim = Claim(made.topology.name)

@@ -70,9 +70,11 @@ class Load:
 class Site:
     """Bare hosts, their inventory, and a home for the cluster's secrets."""
 
-    def __init__(self, control: int, nodes: int, home: Path, name: str = "", ip_family: str = "ipv4") -> None:
+    def __init__(
+        self, control: int, nodes: int, home: Path, name: str = "", ip_family: str = "ipv4", devices: Sequence[str] = ()
+    ) -> None:
         self.topology = Topology(name or own_name("p"), control, nodes, ip_family=ip_family)
-        self.lab = BareLab(self.topology)
+        self.lab = BareLab(self.topology, devices)
         self.home = home
         self.inventory = self.lab.inventory()
 

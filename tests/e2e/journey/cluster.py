@@ -25,7 +25,7 @@ from steersman_node.volumes.diskimages import loopdevices
 from tests.e2e.datahistories.disks import Disk, Thresholds
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab
-from tests.provisioning.bare_hosts import SHARED_DIRECTORY, BareLab
+from tests.provisioning.bare_hosts import SHARED_DIRECTORY
 from tests.provisioning.commands import STEER, join
 from tests.provisioning.plays import Site, build_release
 from tests.support.claims import Claim, clear_abandoned, own_name
@@ -217,6 +217,4 @@ class InstalledCluster(Cluster):
 
 
 def _site(name: str, directory: Path) -> Site:
-    site = Site(3, 0, directory, name)
-    site.lab = BareLab(site.topology, devices=("loop-control",))  # for disk images, which replicated volumes need
-    return site
+    return Site(3, 0, directory, name, devices=("loop-control",))  # for disk images, which replicated volumes need

@@ -6,6 +6,7 @@ from tests.provisioning.plays import Site
 from tests.provisioning.upgrades.trial import Trial
 
 HOSTS = (3, 1)
+DEVICES = ("loop-control",)  # for the Compose project's disk image
 pytestmark = [
     pytest.mark.xdist_group("releases"),
     pytest.mark.release,
@@ -16,4 +17,5 @@ pytestmark = [
 
 def test_an_upgrade_and_its_rollback_disturb_no_application(site: Site) -> None:
     trial = Trial(site, "ansible")
-    trial.run(trial.install, trial.fill, trial.refuse, trial.correct, trial.upgrade, trial.rollback)
+    trial.run(trial.install, trial.fill, trial.refuse, trial.correct, trial.upgrade)
+    trial.run(trial.remount, trial.rollback, trial.remount)

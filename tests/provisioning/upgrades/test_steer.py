@@ -6,6 +6,7 @@ from tests.provisioning.plays import Site
 from tests.provisioning.upgrades.trial import Trial
 
 HOSTS = (3, 1)
+DEVICES = ("loop-control",)  # for the Compose project's disk image
 pytestmark = [
     pytest.mark.xdist_group("releases"),
     pytest.mark.release,
@@ -17,4 +18,4 @@ pytestmark = [
 def test_an_upgrade_and_its_rollback_disturb_no_application(site: Site) -> None:
     trial = Trial(site, "steer")
     trial.run(trial.install, trial.fill, trial.refuse, trial.mix, trial.lead, trial.upgrade)
-    trial.run(trial.rollback, trial.refuse)
+    trial.run(trial.remount, trial.rollback, trial.remount, trial.refuse)

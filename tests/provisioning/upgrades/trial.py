@@ -13,7 +13,8 @@ import re
 import shlex
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from functools import cached_property
 from pathlib import Path
 
@@ -28,6 +29,7 @@ from steersman_lab.topology import Host
 from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site
 from tests.provisioning.upgrades.archives import ARCHIVE, released
 from tests.provisioning.upgrades.load import Applications
+from tests.provisioning.upgrades.project import Project
 
 STEER = ROOT / ".venv/bin/steer"
 SWITCH = "steersman.io/mountable-secrets"  # Serves 0.9.0: the check `defaults` refuses a cluster in which this is off
@@ -112,6 +114,12 @@ class Trial:
     def fill(self) -> None:
         """Start the applications."""
         self._applications.create()
+        if self.version == PREVIOUS_RELEASE:
+            self._project.create(self.previous_steer)
+
+    def remount(self) -> None:
+        """Replace the Compose project's pod."""
+        self._project.replace_pod()
 
     def bridge(self) -> None:
         """Upgrade to the previous release, with its own playbook."""
@@ -134,7 +142,7 @@ class Trial:
 
     def correct(self) -> None:
         """The commands that the checks print work as printed on the previous release, and correct every error."""
-        with self._applications.undisturbed():
+        with self._undisturbed():
             errors = self._errors()
             assert "defaults" in [error["check"] for error in errors]
             for error in errors:
@@ -145,7 +153,7 @@ class Trial:
 
     def mix(self) -> None:
         """Upgrade one host, which cannot be a node, despite the check's error. It then runs under an old leader."""
-        with self._applications.undisturbed():
+        with self._undisturbed():
             node = self.nodes[-1]
             refusal = self.site.on(node, f"! {self._unpack(RELEASE, 'new', node)} cluster upgrade 2>&1")
             assert "upgrade the control hosts first" in refusal, refusal
@@ -161,13 +169,13 @@ class Trial:
 
     def lead(self) -> None:
         """Old members and an old agent run under a new leader."""
-        with self._applications.undisturbed():
+        with self._undisturbed():
             self._elect(self.first)
 
     def upgrade(self) -> None:
         """Upgrade the remaining hosts, and let needrestart restart a slow agent."""
         self.site.on(self.nodes[-1], SLOW_START)
-        with self._applications.undisturbed():
+        with self._undisturbed():
             if self.installer == "ansible":
                 self.site.must_play("upgrade.yml")
             else:
@@ -178,7 +186,7 @@ class Trial:
 
     def upgrade_with_previous_steer(self) -> None:
         """The previous release's steer upgrades the hosts, each of which hands over to the archive's."""
-        with self._applications.undisturbed():
+        with self._undisturbed():
             self.must_upgrade(str(RELEASE), steer=self.previous_steer)
         self.expect_upgraded(*self.hosts)
 
@@ -189,7 +197,7 @@ class Trial:
 
     def rollback(self) -> None:
         """Change a flag, and roll all hosts back to their earlier release, flags and files."""
-        with self._applications.undisturbed():
+        with self._undisturbed():
             self.site.on(self.first, "steer cluster init --node-flag=--pod-max-pids=5000")
             if self.installer == "ansible":
                 self.site.must_play("upgrade.yml", steersman_release=str(self.archive))
@@ -211,6 +219,16 @@ class Trial:
     @cached_property
     def _applications(self) -> Applications:
         return Applications(self.site, Client.connect(path=self.site.secrets / "config.yaml"), self.nodes)
+
+    @cached_property
+    def _project(self) -> Project:
+        return Project(self.site, self._applications.client, self.nodes)
+
+    @contextmanager
+    def _undisturbed(self) -> Iterator[None]:
+        project = self._project.undisturbed() if self.version == PREVIOUS_RELEASE else nullcontext()
+        with project, self._applications.undisturbed():
+            yield
 
     def try_upgrade(self, *arguments: str, steer: Path = STEER) -> subprocess.CompletedProcess[str]:
         command = (str(steer), "--config", str(self.site.secrets / "config.yaml"), "cluster", "upgrade")
