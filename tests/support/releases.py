@@ -34,9 +34,9 @@ def releases_since(oldest: str) -> list[str]:
 
 def released_steer(commit: str, python: Path = SYSTEM_PYTHON) -> Path:
     """Install a commit in a checkout and a virtual environment of its own, and return its `steer`."""
-    checkout = ROOT / "build/released" / f"{commit}-source"
+    checkout = ROOT / "build/released" / f"{commit}-{python.resolve().name}"
     checkout.parent.mkdir(parents=True, exist_ok=True)
-    with checkout.with_suffix(".lock").open("w") as lock:
+    with Path(f"{checkout}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # other workers may need the same release
         if not checkout.exists():
             subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, checkout], check=True)

@@ -1,4 +1,4 @@
-"""Judges what a client on the closed internet gets from a host's public address."""
+"""Pages with a login, and what a client on the closed internet gets of them at a host's public address."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from tests.e2e.monitored.programs import stand_in
 from tests.provisioning.commands import give
 from tests.provisioning.layouts.exposure import await_page, with_login
 from tests.provisioning.layouts.layout import SSH_OPTIONS, Layout
-from tests.provisioning.plays import RELEASE
+from tests.provisioning.plays import RELEASE, build_release
 from tests.provisioning.upgrades.archives import ARCHIVE, released
 
 pytestmark = [
@@ -38,6 +38,7 @@ CHOICES = (r"To confine them: (.*)", r"To accept clear text instead, run `(.*?)`
 @pytest.fixture(scope="module")
 def installed(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> None:
     site, control = layout.site, layout.control
+    build_release()
     site.unpack("previous", archive=released(PREVIOUS_RELEASE) / ARCHIVE)
     for host, address in zip(layout.hosts, PUBLIC, strict=True):
         layout.internet.connect_public(host, address)
@@ -88,9 +89,11 @@ def test_one_run_prints_all_that_the_upgrade_needs(layout: Layout) -> None:
 def test_the_project_keeps_its_container(layout: Layout, argument: str, version: str) -> None:
     containers = "get pods -A -o jsonpath={..containerID}"
     before = layout.steer(containers)
+    assert len(before.split()) >= 3  # the shop, Prometheus and Grafana
 
     assert upgrade(layout, argument).returncode == 0
 
     assert versions(layout) == {version}
-    await_page(layout, f"http://{PUBLIC[0]}:8080/", "shop")
+    for address in PUBLIC:  # Serves 0.9.0: its published ports answer on every node
+        await_page(layout, f"http://{address}:8080/", "shop")
     assert layout.steer(containers) == before

@@ -18,8 +18,7 @@ from tests.provisioning.upgrades.load import PAUSE_S
 NAME, PORT = "counter", 8090
 # It continues after the last row that is on the disk. Compose reads $$ as $.
 COUNTER = """
-trap exit TERM; touch /data/rows; httpd -p 8080 -h /data
-row=$$(wc -l </data/rows)
+trap exit TERM; touch /data/rows; row=$$(wc -l </data/rows); echo $$row >/data/found; httpd -p 8080 -h /data
 while row=$$((row + 1)) && echo $$row >>/data/rows && sync /data/rows; do sleep 0.2; done
 """
 SERVICE = {
@@ -56,8 +55,14 @@ class Project:
         (pod,) = self.client.list(Pod, NAME)
         return pod
 
+    def _read(self, node: Host, file: str) -> str:
+        """Serves 0.9.0: its published ports answer on every node."""
+        done = self.site.run("curl", "-fsSm5", "--noproxy", "*", f"{node.address}:{PORT}/{file}")
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
     def _last_row(self, node: Host) -> int:
-        rows = self.site.run("curl", "-fm5", "--noproxy", "*", f"{node.address}:{PORT}/rows").stdout.split()
+        rows = self._read(node, "rows").split()
         assert rows == [str(row + 1) for row in range(len(rows))], "rows are missing or repeated"
         return len(rows)
 
@@ -78,11 +83,8 @@ class Project:
 
     def replace_pod(self) -> None:
         """The volume is mounted again, and the new container must find every row."""
-        self._await_row_after(0)
         last = self._last_row(self.nodes[0])
-        self.client.run(self._pod().name, ["cp", "/data/rows", "/data/earlier"], namespace=NAME, check=True)
         self.site.steer("delete", "pods", "--all", "-n", NAME)
         self._await_row_after(last)
-        earlier = self.client.run(self._pod().name, ["cat", "/data/earlier"], namespace=NAME, check=True).text
-        assert len(earlier.split()) >= last
+        assert int(self._read(self.nodes[0], "found")) >= last
         self._expect_sparse_image()
