@@ -36,7 +36,8 @@ def daemon(name: str, data: Path) -> dict[str, Any]:
         "--data",
         str(data),
     ]
-    where = {"/usr": "/usr", "/lib": "/usr/lib", "/lib64": "/usr/lib64", str(ROOT): str(ROOT), str(data): str(data)}
+    where = {"/lib": "/usr/lib", "/lib64": "/usr/lib64"}
+    where |= {path: path for path in ("/usr", sys.base_prefix, str(ROOT), str(data))}
     volumes = [{"name": f"v{n}", "hostPath": {"path": path}} for n, path in enumerate(where.values())]
     mounts = [{"name": f"v{n}", "mountPath": path, "readOnly": path != str(data)} for n, path in enumerate(where)]
     container = {
