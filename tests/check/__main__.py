@@ -112,7 +112,7 @@ def check_release(request: argparse.Namespace) -> int:
     elif request.list:
         print("part 1: lint, tests/unit and tests/sim")
         for number, modules in enumerate(release.parts(), start=2):
-            print(f"part {number}:", *modules, sep="\n  ")
+            print(*(f"part {number}: {module}" for module in modules), sep="\n")
         print(f"part {len(parts)}: the tests with the marker unbounded")
         print(*(f"This machine lacks {name}: {remedy}" for name, remedy in needs.unmet().items()), sep="\n")
     elif request.part is None:

@@ -1,4 +1,4 @@
-"""What the marker `needs` can name: everything that `scripts/setup --dev` does not install."""
+"""What the marker `needs` can name: whatever a machine may still lack after `scripts/setup --dev`."""
 
 from __future__ import annotations
 

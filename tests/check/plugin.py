@@ -29,7 +29,7 @@ def _positive(text: str) -> float:
 def pytest_addoption(parser: pytest.Parser) -> None:
     group, default = parser.getgroup("depth", "depth of generated tests"), depth.Options()
     group.addoption("--seed", type=int, default=default.seed, help="the first seed (default: %(default)s)")
-    group.addoption("--scale", type=_positive, default=default.scale, help="multiplies the number of cases and steps")
+    group.addoption("--scale", type=_positive, default=default.scale, help="a factor for cases and steps, such as 0.1")
 
 
 @pytest.hookimpl(tryfirst=True)
