@@ -24,14 +24,14 @@ from steersman_lab.topology import Host, LabError, Topology
 DISK_HEADROOM_BYTES: Final = 200 << 20  # well above a lab's eviction threshold
 ROW_BYTES: Final = 4096
 # At each start, the script prints the checksum of every row. Then it adds rows, and acknowledges each one after its
-# fsync.
+# fsync. BusyBox's `head` cannot write them, because it exits with 0 on a full disk.
 WRITER: Final = f"""
 mkdir -p /data/rows; cd /data/rows; n=0
 for row in $(ls | sort -n); do echo found $row $(md5sum <$row); n=$row; done
 echo ready
 while sleep 0.5; do
   n=$((n + 1))
-  yes $n | head -c {ROW_BYTES} >$n && sync $n . .. && echo ack $n
+  yes $n | dd of=$n bs={ROW_BYTES} count=1 iflag=fullblock 2>/dev/null && sync $n . .. && echo ack $n
 done"""
 # The pod retries, because the node first frees space by erasing its trash.
 HOG_MIB: Final = (DISK_HEADROOM_BYTES + faults.MAX_STATE_BYTES) >> 20
