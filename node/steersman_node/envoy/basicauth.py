@@ -103,7 +103,8 @@ class BasicAuthServer:
         from aiohttp import web  # noqa: PLC0415 - 8 MB that only routes with passwords need
 
         self._http = web.Server(self._answer, access_log=None)
-        with closing(await loop.create_unix_server(self._http, sock=listener)):
+        # Since Python 3.13, `create_unix_server` would stat and remove the socket's file on the event loop.
+        with closing(await loop.create_server(self._http, sock=listener)):
             await asyncio.Future()
 
     async def _answer(self, request: web.BaseRequest) -> web.Response:

@@ -141,6 +141,7 @@ def test_an_agents_restart_changes_no_pods_status(lab: Lab, number: signal.Signa
     assert revisions(lab) == revisions_before, "a status changed, and changed back"
 
 
+@pytest.mark.no_retry  # it deletes the lab's objects, and the log keeps each finding
 def test_the_event_loop_does_not_touch_the_disk(lab: Lab) -> None:
     login = "curl --silent --include --noproxy '*' --user user:wrong http://127.0.0.1/"
     eventually(lambda: " 401 " in lab.on(NODE, login), "the agent checks a password")
