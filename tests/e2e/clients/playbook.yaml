@@ -2,18 +2,21 @@
 - hosts: localhost
   connection: local
   gather_facts: false
+  vars:
+    # With ansible-core 2.19 or later, the option `template` of Debian's collection leaves the variables as they are.
+    deployment: "{{ lookup('template', 'deployment.yaml.j2') | from_yaml }}"
   tasks:
     - name: a deployment from a template, waited for
       kubernetes.core.k8s:
         state: present
         namespace: "{{ ns }}"
-        template: deployment.yaml.j2
+        definition: "{{ deployment }}"
         wait: true
         wait_sleep: 1
         wait_timeout: 150
       register: made
     - name: again, which changes nothing
-      kubernetes.core.k8s: {state: present, namespace: "{{ ns }}", template: deployment.yaml.j2}
+      kubernetes.core.k8s: {state: present, namespace: "{{ ns }}", definition: "{{ deployment }}"}
       register: again
     - assert: {that: [made is changed, again is not changed]}
     - name: server-side

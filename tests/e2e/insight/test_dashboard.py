@@ -172,9 +172,16 @@ def test_a_compose_project_is_managed_without_its_file(lab: Lab, namespace: str,
     act(page, "Stop")
     assert not lab.ready_pods(namespace)
     act(page, "Start")
-    started = {running.name for running in lab.wait_count(namespace, "", 3)}
+
+    def start_times() -> dict[str, str]:
+        names = [running.name for running in lab.wait_count(namespace, "", 3)]
+        return {name: lab.in_pod(namespace, name, "cut -d ' ' -f 22 /proc/1/stat") for name in names}
+
+    before = start_times()
     act(page, "Restart")
-    assert started.isdisjoint(running.name for running in lab.wait_count(namespace, "", 3))
+    after = eventually(start_times, "the containers run again")
+    assert after.keys() == before.keys()
+    assert after.items().isdisjoint(before.items())
     act(page, "Remove", {"Type blog": "blog"})
     page.get_by_text("No Compose projects found").wait_for()
 

@@ -32,7 +32,7 @@ class Facts:
     def number(self, title: str) -> object:
         """The value of the number panel with a title. Raises KeyError for a panel that this module does not know."""
         sources: dict[str, Callable[[], object]] = {
-            "Alerts firing": lambda: len(self._cluster.prometheus.alerts("firing")),
+            "Alerts firing": lambda: len(self._cluster.prometheus.listed_alerts("firing")),
             "Leaders": lambda: int(bool(self._client.cluster_status().leader)),
             "Term": lambda: self._client.cluster_status().term,
             "Members reachable": self._reachable_members,

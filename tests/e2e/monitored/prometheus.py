@@ -12,6 +12,7 @@ from urllib.request import ProxyHandler, build_opener
 
 STEP_S = 15
 Labels = dict[str, str]
+SUMMARY_ALERT = "SteersmanApplicationFailing"
 
 
 class Prometheus:
@@ -41,6 +42,11 @@ class Prometheus:
         """The series of a query over the last `seconds`, each with `metric` and `values`."""
         now = time.time()
         return self.get("query_range", query=query, start=now - seconds, end=now, step=STEP_S)["result"]
+
+    def listed_alerts(self, state: str = "") -> list[Labels]:
+        """Those that count on the dashboards, which leave out information and an application's summary."""
+        alerts = self.alerts(state)
+        return [each for each in alerts if each["severity"] != "info" and each["alertname"] != SUMMARY_ALERT]
 
     def alerts(self, state: str = "") -> list[Labels]:
         """The labels of the alerts in a state, or of all that are pending or firing, without Watchdog."""

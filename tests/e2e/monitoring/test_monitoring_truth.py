@@ -194,8 +194,7 @@ def fired_at(cluster: Monitored, fault: Fault, began: float) -> float:
 
 def assert_one_page(cluster: Monitored, fault: Fault, culprit: str) -> None:
     """Pending alerts count too, because they would fire if the fault lasted."""
-    alerts = [alert for alert in cluster.prometheus.alerts() if alert["severity"] != "info"]
-    alerts = [alert for alert in alerts if alert["alertname"] != "SteersmanApplicationFailing"]
+    alerts = cluster.prometheus.listed_alerts()
     assert {alert["alertname"] for alert in alerts} <= {fault.alert, *fault.symptoms}
     assert len(alerts) <= PAGE
     rows = cluster.dashboards.rows(HOME, "Firing alerts")

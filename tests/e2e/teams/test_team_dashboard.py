@@ -78,7 +78,7 @@ def test_a_broken_deployment_is_fixed_using_only_the_dashboard(lab: Lab, owner: 
         click("link", "Terminal")
         page.get_by_text("Connected to").wait_for()
         page.keyboard.type("echo $MODE-$((6*7))\n")
-        page.get_by_text("good-42").wait_for()
+        page.get_by_text("good-42").first.wait_for()
 
         click("link", "History")
         page.locator(".history > li", has_text="spec.replicas").get_by_role("button", name="Undo").click()

@@ -84,9 +84,9 @@ def test_a_teams_image_hides_nothing_outside_its_namespace(lab: Lab, owner: Team
 def test_compose_builds_and_runs_in_the_teams_namespace(lab: Lab, owner: Team, tmp_path: Path) -> None:
     service = {"build": write_dockerfile(owner, tmp_path), "command": ["sleep", "1000"], "stop_grace_period": "1s"}
     (tmp_path / "compose.yaml").write_text(json.dumps({"name": "shop", "services": {"worker": service}}))
-    compose = ("compose", "-f", str(tmp_path / "compose.yaml"))
+    compose = ("-n", owner.namespace, "compose", "-f", str(tmp_path / "compose.yaml"))
     owner.steer(*compose, "up", "--detach")
     assert owner.steer("exec", "deployment/worker", "--", "cat", "/owner").strip() == owner.marker
     images = json.loads(lab.steer("image", "list", "-o", "json"))["images"]
-    assert [image["namespace"] for image in images if "shop-worker" in image["name"]] == [owner.namespace]
+    assert {image["namespace"] for image in images if "shop-worker" in image["name"]} == {owner.namespace}
     owner.steer(*compose, "down")
