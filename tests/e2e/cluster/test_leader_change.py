@@ -103,6 +103,11 @@ def test_a_transfer_and_an_election_end_no_stream(lab: Lab, tmp_path: Path) -> N
         def elections() -> int:
             return sum(log.read_text().count(election) for log in lab.topology.directory.glob("hosts/*/log/control*"))
 
+        for kind in (
+            "gRPC exec",
+            "gRPC logs",
+        ):  # these leave a frozen member after 3 s, and an election may take longer
+            del clients[f"{leader} {kind}"]
         before = elections()
         lab.command("pause", leader)
         try:

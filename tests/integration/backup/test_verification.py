@@ -119,7 +119,7 @@ def test_pruning_works_again_after_the_archives_with_lost_data_are_deleted(resti
     first = save(restic, 1)
     pack_of_orders(restic).unlink()
     run_suggested_command(repositorycheck.check(restic))
-    with pytest.raises(BackupError, match=r"while a backup there lacks data.*repair-backups"):
+    with pytest.raises(BackupError, match=r"while a backup there lacks data.*#repair-a-backup-repository"):
         erasure.free_space(restic)
     second = save_and_check(restic, 2, version=1)
     assert [entry.summary.status for entry in History.read(restic).entries] == ["Damaged", "Complete"]
@@ -148,5 +148,5 @@ def test_a_new_backup_that_inherits_known_corrupt_data_fails(restic: Restic) -> 
     first = save(restic, 1)
     corrupt(pack_of_orders(restic))
     verification.verify(restic, first, PROGRESS)
-    with pytest.raises(BackupError, match=r"orders\.tar is damaged.*repair-backups\.md"):
+    with pytest.raises(BackupError, match=r"orders\.tar is damaged.*#repair-a-backup-repository"):
         save_and_check(restic, 2)
