@@ -57,6 +57,7 @@ from steersman_control.controllers.network import metallb
 from steersman_control.controllers.network.endpointslice import service_of
 from steersman_control.controllers.network.loadbalancer import ALL, Options, balanced, is_on_nodes
 from steersman_control.controllers.network.yielding import YIELDED, Conflicts, ServiceConflicts, yield_condition
+from steersman_control.controllers.nodes.nodelifecycle import is_restarting
 
 NAME: Final = "node-lb-controller"
 # A cloud controller adds this finalizer before creating a load balancer.
@@ -71,7 +72,8 @@ class Host(NamedTuple):
     """A node that may serve load balancers.
 
     `address` is its external address if it has one. `second_address` is its address of the other IP family. `pool` is
-    the value of k3s's pool label. `public` has its addresses that are meant for clients outside.
+    the value of k3s's pool label. `public` has its addresses that are meant for clients outside. A node stays `ready`
+    while its agent restarts as announced.
     """
 
     name: str
@@ -223,7 +225,8 @@ def _title(key: str, reader: Service) -> str:
 def _candidates(service: Service, view: View) -> list[Host]:
     """Return the nodes that should serve a Service.
 
-    Ready nodes with endpoints are preferred. Other nodes are the fallback, so that the Service keeps its ports.
+    Nodes with endpoints are preferred, and then Ready ones. Other nodes are the fallback, so that the Service keeps its
+    ports. A silent node still serves, but its returning agent closes the ports if the status does not list it.
     """
     requested = canonical(service.spec.load_balancer_ip) or service.spec.load_balancer_ip
     hosts = [
@@ -236,8 +239,8 @@ def _candidates(service: Service, view: View) -> list[Host]:
         with_pods = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
         public = [_without_private(host) for host in with_pods]
         hosts = [host for host in public if host.addresses_for(service)] or hosts
-    hosts = [host for host in hosts if host.ready] or hosts
     hosts = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
+    hosts = [host for host in hosts if host.ready] or hosts
     # Over the limit, prefer the nodes that the status already lists.
     listed = {entry.ip for entry in service.status.load_balancer.ingress}
     return sorted(
@@ -369,7 +372,7 @@ def _host(node: Node | None) -> Host | None:
     return Host(
         node.name,
         first,
-        node.ready,
+        node.ready or is_restarting(node),
         frozenset(in_use.ports if in_use else ()),
         node.metadata.labels.get(LB_POOL, ""),
         second[0] if second else "",

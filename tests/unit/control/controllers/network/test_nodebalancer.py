@@ -83,6 +83,13 @@ def test_node_ports_and_external_ips_on_a_node_are_left_out():
     assert served(web) == {A.address: [8081]}
 
 
+@pytest.mark.parametrize(("serving", "listed"), [("b", B), ("ab", A)])
+def test_a_silent_node_stays_listed_until_a_ready_one_has_a_local_endpoint(serving, listed):
+    local = service("local", 80, externalTrafficPolicy="Local")
+    (local,) = settled(local, hosts=(A, B._replace(ready=False)), serving={local.key: frozenset(serving)})
+    assert served(local) == {listed.address: [80]}
+
+
 def test_a_local_traffic_policy_and_a_requested_address_select_nodes():
     local, pinned, wrong = settled(
         service("local", 80, externalTrafficPolicy="Local"),
