@@ -70,6 +70,9 @@ class Project:
         for node in self.nodes:
             eventually(lambda node=node: self._last_row(node) > row, f"{node.name} serves a row after {row}", every=1)
 
+    def _agent_log(self, node: Host) -> str:
+        return self.site.on(node, "journalctl --unit steersman-node --lines 100")
+
     @contextmanager
     def undisturbed(self) -> Iterator[None]:
         """Fail if a request to the published port fails, the container restarts, or it can no longer write."""
@@ -77,7 +80,8 @@ class Project:
         with self.site.load(PORT, self.nodes, pause_s=PAUSE_S, path="/rows") as load:
             yield
         print(f"    {load.answered.total()} requests to the project")
-        assert (load.refused, len(load.answered)) == ([], len(self.nodes))
+        assert not load.refused, "\n".join([*load.refused, *map(self._agent_log, self.nodes)])
+        assert len(load.answered) == len(self.nodes)
         assert [each.container_id for each in self._pod().status.container_statuses] == [before[0].container_id]
         self._await_row_after(self._last_row(self.nodes[0]))
 
