@@ -32,7 +32,14 @@ from steersman_control.controllers.network import metallb
 from steersman_control.controllers.network.addresspool import AddressPool
 from steersman_control.controllers.network.endpointslice import service_of
 from steersman_control.controllers.network.loadbalancer import addresses, is_left_to_others
-from steersman_control.controllers.nodes.nodelifecycle import LEASE_S, REUNION_S, Heartbeats, heartbeat_period
+from steersman_control.controllers.network.nodebalancer import serving_nodes
+from steersman_control.controllers.nodes.nodelifecycle import (
+    LEASE_S,
+    REUNION_S,
+    Heartbeats,
+    heartbeat_period,
+    restart_remaining_s,
+)
 
 NAME: Final = "announcer"
 SILENT_S: Final = 2.2  # two missed heartbeats of a second each, plus a margin: under 3 s including the takeover
@@ -47,6 +54,8 @@ class View:
     Attributes:
         nodes: the seconds since the last heartbeat of each eligible node.
         serving: for each Service with externalTrafficPolicy Local, the nodes with ready endpoints.
+        last_serving: the nodes whose endpoints of those Services served when they were last heard of.
+        restarting: the nodes whose agents have announced a restart, and may be waited for.
         deaf: the leader receives no heartbeats from any node.
         silent_s: the seconds without a heartbeat that trigger a failover. It grows with the heartbeat period.
     """
@@ -57,6 +66,8 @@ class View:
     serving: tuple[frozenset[str], ...] = ()
     deaf: bool = False
     silent_s: float = SILENT_S
+    last_serving: frozenset[str] = frozenset()
+    restarting: frozenset[str] = frozenset()
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
@@ -86,13 +97,17 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
 
 
 def choose(view: View, current: str) -> str:
-    """Return the node that should announce the address, or "" if no node can."""
+    """Return the node that should announce the address, or "" to wait."""
     alive = {name for name, silence in view.nodes.items() if silence < view.silent_s}
     candidates = alive.intersection(*view.serving)
     if current in candidates:
         return current
     if not candidates and current in alive:
         return current  # no node has endpoints: a move would change nothing
+    if not candidates and current in view.last_serving:
+        return ""  # perhaps only its agent is down, and another node would refuse every client
+    if current not in alive and current in view.restarting:
+        return ""  # it still answers for the address, and a move would reset the open connections
     return max(candidates or alive, key=lambda name: _weight(view.address, name), default="")
 
 
@@ -209,13 +224,17 @@ class Announcer(Controller[str, View]):
                 silences[node.name] = max(
                     now - (last_heartbeat if last_heartbeat >= self._started_at else listening_since), 0.0
                 )
-        serving = tuple(
-            self._serving_nodes(service) for service in services if service.spec.external_traffic_policy == "Local"
+        local = [service for service in services if service.spec.external_traffic_policy == "Local"]
+        serving = tuple(map(self._serving_nodes, local))
+        last_serving = serving_nodes(
+            each for service in local for each in self._slices.by_index("service", service.key)
         )
+        restarting = frozenset(node.name for node in nodes if restart_remaining_s(node, self._clock.now()) > 0)
         if any(service.key == API_SERVICE for service in services):
             serving += (self._control_hosts(nodes),)
+            restarting = frozenset()  # if the host has really failed, the owner needs the API to withdraw that
         silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease())
-        return View(key, services, silences, serving, self._heartbeats.deaf, silent_s)
+        return View(key, services, silences, serving, self._heartbeats.deaf, silent_s, last_serving, restarting)
 
     def _control_hosts(self, nodes: Iterable[Node]) -> frozenset[str]:
         """Return the nodes that also run a member. They are preferred for the API's address, which is on their network."""

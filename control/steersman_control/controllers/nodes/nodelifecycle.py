@@ -211,7 +211,7 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
     if ready in ("Unknown", "False"):
         key = UNREACHABLE_TAINT if ready == "Unknown" else NOT_READY_TAINT
         desired.append((key, NO_SCHEDULE))
-        restart_s = _restart_remaining_s(node, now)
+        restart_s = restart_remaining_s(node, now)
         if view.turn == math.inf:
             paused = "so many nodes are not ready that the control plane's own network may be at fault"
         elif restart_s > 0:
@@ -263,7 +263,7 @@ def is_restarting(node: Node) -> bool:
     return AGENT_RESTARTED_AT in node.metadata.annotations and taints.isdisjoint((UNREACHABLE_TAINT, NOT_READY_TAINT))
 
 
-def _restart_remaining_s(node: Node, now: dt.datetime) -> float:
+def restart_remaining_s(node: Node, now: dt.datetime) -> float:
     """Return how much longer an announced restart of the node's agent may take. It is not positive if there is none."""
     try:
         return RESTART_S - elapsed_s(node.metadata.annotations.get(AGENT_RESTARTED_AT, ""), now)

@@ -61,3 +61,16 @@ def test_nothing_moves_while_nobody_is_heard_from(now: Any) -> None:
 def test_local_traffic_goes_to_a_node_that_has_endpoints(now: Any) -> None:
     assert announcers(view("node-3", serving=(frozenset({"node-2"}),)), now) == ["node-2"]
     assert announcers(view("node-3", serving=(frozenset(),)), now) == []
+
+
+def test_an_address_waits_for_a_silent_node_until_another_has_local_endpoints(now: Any) -> None:
+    silent = {"nodes": {**NODES, "node-3": SILENT_S}, "last_serving": frozenset({"node-3"})}
+    assert announcers(view("node-3", serving=(frozenset(),), **silent), now) == []
+    assert announcers(view("node-3", serving=(frozenset({"node-2"}),), **silent), now) == ["node-2"]
+
+
+def test_an_address_waits_for_an_agent_that_restarts_but_not_for_one_that_is_back(now: Any) -> None:
+    restarting = {"restarting": frozenset({"node-3"}), "serving": (frozenset({"node-2"}),)}
+    waiting = view("node-3", nodes={**NODES, "node-3": SILENT_S}, **restarting)
+    assert (announcers(waiting, now), reconcile(waiting, now).requeue_after) == ([], SILENT_S)
+    assert announcers(view("node-3", **restarting), now) == ["node-2"]
