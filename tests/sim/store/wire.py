@@ -100,6 +100,9 @@ class Channel:
     def stream_unary(self, path: str, *_: Any, **__: Any) -> Callable[..., Any]:
         raise AssertionError(path)
 
+    def get_state(self) -> grpc.ChannelConnectivity:
+        return grpc.ChannelConnectivity.READY  # connecting takes no time here
+
     def _kept(self, call: Any) -> Any:
         self._streams.append(call)
         return call
