@@ -148,7 +148,7 @@ def withdraw_announcement(host: Host, name: str) -> None:
     if strictpath.exists(record) and (error := _as_node(host, withdraw)):
         host.warn(
             f"cannot withdraw the announcement of the agent's restart ({error}): if {name} fails before the announcement "
-            "expires, its pods are evicted later than usual"
+            "expires, its pods and load balancers move later than usual"
         )
 
 

@@ -195,7 +195,8 @@ def fired_at(cluster: Monitored, fault: Fault, began: float) -> float:
 def assert_one_page(cluster: Monitored, fault: Fault, culprit: str) -> None:
     """Pending alerts count too, because they would fire if the fault lasted."""
     alerts = cluster.prometheus.listed_alerts()
-    assert {alert["alertname"] for alert in alerts} <= {fault.alert, *fault.symptoms}
+    unexpected = [alert for alert in alerts if alert["alertname"] not in (fault.alert, *fault.symptoms)]
+    assert not unexpected, [f"{alert['alertname']} {alert.get('object')}" for alert in unexpected]
     assert len(alerts) <= PAGE
     rows = cluster.dashboards.rows(HOME, "Firing alerts")
     first = [row for row in rows if row["rank"] == min(alert["rank"] for alert in alerts)]

@@ -8,8 +8,9 @@ is reconciled under its first address.
 Failover happens long before a silent node counts as lost. To avoid a conflict, the new node first checks whether another
 host still answers for the address (`net/steersman_net/services/announcements.py`).
 
-With externalTrafficPolicy Local, a node with ready endpoints is chosen. If no node sends heartbeats, nothing changes,
-because the leader's own network is then the likely fault.
+With externalTrafficPolicy Local, a node with ready endpoints is chosen. A silent node keeps its addresses while it has the
+only endpoints, or while its agent restarts as announced. If no node sends heartbeats, nothing changes, because the
+leader's own network is then the likely fault.
 """
 
 from __future__ import annotations
@@ -54,8 +55,8 @@ class View:
     Attributes:
         nodes: the seconds since the last heartbeat of each eligible node.
         serving: for each Service with externalTrafficPolicy Local, the nodes with ready endpoints.
-        last_serving: the nodes whose endpoints of those Services served when they were last heard of.
-        restarting: the nodes whose agents have announced a restart, and may be waited for.
+        last_serving: the announcing nodes whose endpoints of those Services served when they were last heard of.
+        restarting: the announcing nodes whose agents restart as announced.
         deaf: the leader receives no heartbeats from any node.
         silent_s: the seconds without a heartbeat that trigger a failover. It grows with the heartbeat period.
     """
@@ -226,15 +227,16 @@ class Announcer(Controller[str, View]):
                 )
         local = [service for service in services if service.spec.external_traffic_policy == "Local"]
         serving = tuple(map(self._serving_nodes, local))
-        last_serving = serving_nodes(
-            each for service in local for each in self._slices.by_index("service", service.key)
-        )
-        restarting = frozenset(node.name for node in nodes if restart_remaining_s(node, self._clock.now()) > 0)
+        names = {service.metadata.annotations.get(ANNOUNCED_BY) for service in services}
+        announcers = [node for node in nodes if node.name in names and _is_wanted(node)]
+        last_serving = [serving_nodes(self._slices.by_index("service", service.key)) for service in local]
+        kept = frozenset(node.name for node in announcers).intersection(*last_serving) if local else frozenset()
+        restarting = frozenset(node.name for node in announcers if restart_remaining_s(node, self._clock.now()) > 0)
         if any(service.key == API_SERVICE for service in services):
             serving += (self._control_hosts(nodes),)
             restarting = frozenset()  # if the host has really failed, the owner needs the API to withdraw that
         silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease())
-        return View(key, services, silences, serving, self._heartbeats.deaf, silent_s, last_serving, restarting)
+        return View(key, services, silences, serving, self._heartbeats.deaf, silent_s, kept, restarting)
 
     def _control_hosts(self, nodes: Iterable[Node]) -> frozenset[str]:
         """Return the nodes that also run a member. They are preferred for the API's address, which is on their network."""
@@ -258,4 +260,8 @@ class Announcer(Controller[str, View]):
 
 def _is_eligible(node: Node) -> bool:
     """Whether a node may announce addresses at all."""
-    return node.ready and not node.deleting and bool(node.internal_ip) and EXCLUDED not in node.metadata.labels
+    return node.ready and _is_wanted(node)
+
+
+def _is_wanted(node: Node) -> bool:
+    return not node.deleting and bool(node.internal_ip) and EXCLUDED not in node.metadata.labels

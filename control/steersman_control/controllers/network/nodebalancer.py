@@ -28,6 +28,7 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
+from steersman_common.annotations import AGENT_RESTARTED_AT
 from steersman_common.components.services import CLASS, is_claimed_by_kube_vip
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes, other_address_key
 from steersman_common.network import externaladdresses
@@ -57,7 +58,7 @@ from steersman_control.controllers.network import metallb
 from steersman_control.controllers.network.endpointslice import service_of
 from steersman_control.controllers.network.loadbalancer import ALL, Options, balanced, is_on_nodes
 from steersman_control.controllers.network.yielding import YIELDED, Conflicts, ServiceConflicts, yield_condition
-from steersman_control.controllers.nodes.nodelifecycle import is_restarting
+from steersman_control.controllers.nodes.nodelifecycle import restart_remaining_s
 
 NAME: Final = "node-lb-controller"
 # A cloud controller adds this finalizer before creating a load balancer.
@@ -72,8 +73,7 @@ class Host(NamedTuple):
     """A node that may serve load balancers.
 
     `address` is its external address if it has one. `second_address` is its address of the other IP family. `pool` is
-    the value of k3s's pool label. `public` has its addresses that are meant for clients outside. A node stays `ready`
-    while its agent restarts as announced.
+    the value of k3s's pool label. `public` has its addresses that are meant for clients outside.
     """
 
     name: str
@@ -107,6 +107,7 @@ class View:
         serving: for each Service with externalTrafficPolicy Local, the nodes with endpoints.
         taken: the ports that Services have on the nodes by other means.
         prefers_public: whether a status with public addresses leaves out the private ones.
+        restarting: for each node that is not Ready, the seconds that remain of its agent's announced restart.
     """
 
     services: tuple[Service, ...]
@@ -116,6 +117,7 @@ class View:
     taken: Mapping[str, PortUse] = field(default_factory=dict)
     prefers_public: bool = False
     conflicts: Conflicts = field(default_factory=Conflicts)
+    restarting: Mapping[str, float] = field(default_factory=dict)
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -142,6 +144,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     owners = _port_owners([_as_last_written(service, view) for service in managed])
     for service in managed:
         _serve(service, view, owners, now, plan)
+    if view.restarting:
+        plan.again(min(view.restarting.values()))
     return plan.result()
 
 
@@ -225,8 +229,8 @@ def _title(key: str, reader: Service) -> str:
 def _candidates(service: Service, view: View) -> list[Host]:
     """Return the nodes that should serve a Service.
 
-    Nodes with endpoints are preferred, and then Ready ones. Other nodes are the fallback, so that the Service keeps its
-    ports. A silent node still serves, but its returning agent closes the ports if the status does not list it.
+    Nodes with endpoints are preferred, and then those that are Ready or restarting. Other nodes are the fallback, so
+    that the Service keeps its ports. A silent node still serves, but its returning agent closes unlisted ports.
     """
     requested = canonical(service.spec.load_balancer_ip) or service.spec.load_balancer_ip
     hosts = [
@@ -240,7 +244,8 @@ def _candidates(service: Service, view: View) -> list[Host]:
         public = [_without_private(host) for host in with_pods]
         hosts = [host for host in public if host.addresses_for(service)] or hosts
     hosts = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
-    hosts = [host for host in hosts if host.ready] or hosts
+    if any(host.ready for host in hosts):
+        hosts = [host for host in hosts if host.ready or host.name in view.restarting]
     # Over the limit, prefer the nodes that the status already lists.
     listed = {entry.ip for entry in service.status.load_balancer.ingress}
     return sorted(
@@ -372,11 +377,20 @@ def _host(node: Node | None) -> Host | None:
     return Host(
         node.name,
         first,
-        node.ready or is_restarting(node),
+        node.ready,
         frozenset(in_use.ports if in_use else ()),
         node.metadata.labels.get(LB_POOL, ""),
         second[0] if second else "",
         externaladdresses.public_addresses(node.status.addresses),
+    )
+
+
+def _inputs(node: Node | None) -> object:
+    """Return everything about a node that can change a Service's addresses."""
+    return node and (
+        _host(node),
+        node.metadata.labels.get(ENABLE_LB),
+        node.metadata.annotations.get(AGENT_RESTARTED_AT),
     )
 
 
@@ -402,7 +416,7 @@ class NodeBalancerController(Controller[str, View]):
         self._nodes = context.cache(Node)
         self._namespaces = context.cache(Namespace)
         self._metallb = metallb.Requests(context)
-        self._pool = options.pool
+        self._pool, self._clock = options.pool, context.clock
         self._conflicts = ServiceConflicts(self._services, SERVED_BY_NODES, context.clock)
 
     def _is_enabled(self) -> bool:
@@ -420,8 +434,7 @@ class NodeBalancerController(Controller[str, View]):
                     enqueue(ALL, self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
-            before, after = ((_host(node), node and node.metadata.labels.get(ENABLE_LB)) for node in (old, new))
-            if self._is_enabled() and before != after:
+            if self._is_enabled() and _inputs(old) != _inputs(new):
                 enqueue(ALL, self._nodes.change_revision)
 
         self._services.subscribe(service_changed)
@@ -447,7 +460,17 @@ class NodeBalancerController(Controller[str, View]):
         hosts = tuple(host for host in filter(None, map(_host, nodes)) if host.name not in disabled)
         prefers_public = is_enabled(self._namespaces.get("", "kube-system"), externaladdresses.ENABLED)
         conflicts = self._conflicts.observe(services)
-        return View(services, hosts, serving=serving, taken=taken, prefers_public=prefers_public, conflicts=conflicts)
+        remaining = {node.name: restart_remaining_s(node, self._clock.now()) for node in nodes if not node.ready}
+        restarting = {name: seconds for name, seconds in remaining.items() if seconds > 0}
+        return View(
+            services,
+            hosts,
+            serving=serving,
+            taken=taken,
+            prefers_public=prefers_public,
+            conflicts=conflicts,
+            restarting=restarting,
+        )
 
     def _resolve(self, service: Service) -> Service:
         if service.key == PROXY_SERVICE:

@@ -257,12 +257,6 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
     return taints
 
 
-def is_restarting(node: Node) -> bool:
-    """Whether the node's agent has announced a restart, and the node has not been given up since."""
-    taints = {taint.key for taint in node.spec.taints if taint.effect == NO_EXECUTE}
-    return AGENT_RESTARTED_AT in node.metadata.annotations and taints.isdisjoint((UNREACHABLE_TAINT, NOT_READY_TAINT))
-
-
 def restart_remaining_s(node: Node, now: dt.datetime) -> float:
     """Return how much longer an announced restart of the node's agent may take. It is not positive if there is none."""
     try:

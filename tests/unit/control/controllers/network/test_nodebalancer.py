@@ -7,9 +7,9 @@ import pytest
 from steersman.types import Node, Service
 from steersman_common.components.services import CLASS
 from steersman_common.network.nodebalancer import condition_of
-from steersman_control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, taken_ports
+from steersman_control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, View, reconcile, taken_ports
 from steersman_control.ingress.gateway import addresses
-from tests.unit.control.controllers.network.balancers import A, B, patched, served, settled
+from tests.unit.control.controllers.network.balancers import NOW, A, B, patched, served, settled
 
 
 def service(key: str, *ports: int, **spec: Any) -> Service:
@@ -88,6 +88,15 @@ def test_a_silent_node_stays_listed_until_a_ready_one_has_a_local_endpoint(servi
     local = service("local", 80, externalTrafficPolicy="Local")
     (local,) = settled(local, hosts=(A, B._replace(ready=False)), serving={local.key: frozenset(serving)})
     assert served(local) == {listed.address: [80]}
+
+
+def test_a_restarting_node_is_listed_until_its_time_is_up_and_displaces_no_silent_one():
+    restarting = {"b": 30.0}
+    (web,) = settled(service("web", 80), hosts=(A, B._replace(ready=False)), restarting=restarting)
+    assert served(web).keys() == {A.address, B.address}
+    assert reconcile(View((web,), (A, B._replace(ready=False)), restarting=restarting), NOW).requeue_after == 30.0
+    (web,) = settled(web, hosts=(A._replace(ready=False), B._replace(ready=False)), restarting=restarting)
+    assert served(web).keys() == {A.address, B.address}
 
 
 def test_a_local_traffic_policy_and_a_requested_address_select_nodes():

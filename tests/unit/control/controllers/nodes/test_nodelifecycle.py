@@ -14,14 +14,7 @@ from steersman._reconciliation.intents import Delete, Patch, RecordEvent
 from steersman.clock import ManualClock, rfc3339
 from steersman.types import Node
 from steersman.types.core import Taint, Toleration
-from steersman_control.controllers.nodes.nodelifecycle import (
-    MARGIN_S,
-    NodeLifecycle,
-    Options,
-    View,
-    is_restarting,
-    reconcile,
-)
+from steersman_control.controllers.nodes.nodelifecycle import MARGIN_S, NodeLifecycle, Options, View, reconcile
 from steersman_control.scheduler.taints import eviction_time
 
 LEASE = 8.0
@@ -270,8 +263,6 @@ def test_an_announced_restart_of_the_agent_delays_evictions(pod, now, announced,
     assert (UNREACHABLE, "NoSchedule") in taints(result)
     assert any(isinstance(i, RecordEvent) and i.reason == "NodeEvictionPaused" for i in result.intents) != evicted
     assert evicted or result.requeue_after <= 5.0
-    document["spec"] = {"taints": [{"key": key, "effect": effect} for key, effect in taints(result)]}
-    assert is_restarting(Node.from_dict(document)) != evicted
 
 
 def test_a_new_leaders_rate_limit_does_not_restart_the_tolerations(pod, now):

@@ -1,0 +1,82 @@
+"""A silent node keeps its load balancer addresses while its agent restarts as announced, and no longer."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from steersman.clock import rfc3339
+from steersman.types import Service
+from steersman_common.annotations import AGENT_RESTARTED_AT, ANNOUNCED_BY
+from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_control.controllers.network import announcer, loadbalancer
+from steersman_control.controllers.nodes.nodelifecycle import RESTART_S
+from tests.sim.controllers.balancers import BALANCERS, POOL, Cluster, simulate
+
+ENDINGS = {
+    "withdrawn": {"annotations": {AGENT_RESTARTED_AT: None}},
+    "excluded": {"labels": {EXCLUDED: ""}},
+    "expired": None,
+}
+
+
+async def silence_first_node(cluster: Cluster, announcement: str) -> None:
+    """A second node can take over."""
+    await cluster.plane.nodes.add("node-2")
+    status = {"addresses": [{"type": "InternalIP", "address": "198.51.100.2"}]}
+    await cluster.client.patch("nodes", "node-2", {"status": status}, subresource="status")
+    await cluster.client.patch("nodes", "node-1", {"metadata": {"annotations": {AGENT_RESTARTED_AT: announcement}}})
+    cluster.plane.nodes.alive.remove("node-1")
+    status = {"conditions": [{"type": "Ready", "status": "Unknown"}]}
+    await cluster.client.patch("nodes", "node-1", {"status": status}, subresource="status")
+    await asyncio.sleep(30)
+
+
+def is_on_first_node(service: Service) -> bool:
+    is_listed = "198.51.100.1" in loadbalancer.addresses(service)
+    return is_listed or service.metadata.annotations.get(ANNOUNCED_BY) == "node-1"
+
+
+@BALANCERS
+@pytest.mark.parametrize("ending", ENDINGS)
+def test_the_node_serves_until_its_announcement_ends(pool, ending):
+    async def test(cluster):
+        await cluster.create("web")
+        await silence_first_node(cluster, rfc3339(cluster.plane.clock.now()))
+        assert is_on_first_node(await cluster.settled())
+        if metadata := ENDINGS[ending]:
+            await cluster.client.patch("nodes", "node-1", {"metadata": metadata})
+        else:
+            await asyncio.sleep(RESTART_S)
+        assert not is_on_first_node(await cluster.settled())
+
+    simulate(pool, test)
+
+
+@BALANCERS
+@pytest.mark.parametrize("announcement", ["2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z", "soon"])
+def test_a_stale_or_invalid_announcement_delays_nothing(pool, announcement):
+    async def test(cluster):
+        assert is_on_first_node(await cluster.create("web"))
+        await silence_first_node(cluster, announcement)
+        assert not is_on_first_node(await cluster.settled())
+
+    simulate(pool, test)
+
+
+def test_the_address_of_the_api_does_not_wait():
+    namespace, name = announcer.API_SERVICE.split("/")
+    spec = {"type": "LoadBalancer", "loadBalancerClass": announcer.API_CLASS, "ports": [{"port": 6443}]}
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace}, "spec": spec}
+    status = {"loadBalancer": {"ingress": [{"ip": "192.0.2.100"}]}}
+
+    async def test(cluster):
+        await cluster.client.create(service)
+        await cluster.client.patch(Service, name, {"status": status}, namespace=namespace, subresource="status")
+        await asyncio.sleep(3)
+        assert is_on_first_node(await cluster.client.get(Service, name, namespace))
+        await silence_first_node(cluster, rfc3339(cluster.plane.clock.now()))
+        assert not is_on_first_node(await cluster.client.get(Service, name, namespace))
+
+    simulate(POOL, test)
