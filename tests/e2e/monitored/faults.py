@@ -164,7 +164,7 @@ ALL = (
         full_disk,
         "SteersmanNodeDiskFillingUp",
         120,
-        ("KubeNodePressure", "SteersmanRouteFailing"),
+        ("KubeNodePressure", "SteersmanRouteFailing", "SteersmanObjectUnhealthy"),  # the database there cannot write
         prepare=small_disk,
     ),
     Fault("failed backup", failed_backup, "SteersmanScheduledBackupFailing", 660),
