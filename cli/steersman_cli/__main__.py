@@ -12,7 +12,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from steersman_cli.framework.collector import importing_for_good
+from steersman_cli.framework import importing_for_good
 
 
 def main() -> None:

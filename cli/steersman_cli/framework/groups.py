@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from steersman_cli.framework.collector import importing_for_good
+from steersman_cli.framework import importing_for_good
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoints
