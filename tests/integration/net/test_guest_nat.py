@@ -143,10 +143,11 @@ async def test_two_home_nodes_and_a_server_stay_connected_through_rotations_and_
 
 
 async def test_homes_with_the_same_private_address_reach_a_server_at_its_external_address(sites):
+    """The routers' addresses must be public: a node that members see at a private one counts as in their network."""
     server, first, second = sites.world.hosts
-    sites.router("172.29.77.200", {server: "10.0.0.11"}, forwards=True)
-    sites.router("172.29.77.201", {first: "192.168.1.10"})
-    sites.router("172.29.77.202", {second: "192.168.1.10"})
+    sites.router("203.0.113.200", {server: "10.0.0.11"}, forwards=True)
+    sites.router("203.0.113.201", {first: "192.168.1.10"})
+    sites.router("203.0.113.202", {second: "192.168.1.10"})
     async with sites.running():
         await sites.connect((first, server), (server, first), (second, server), (server, second))
         await first.network.stop()
