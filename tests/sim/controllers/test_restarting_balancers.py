@@ -18,10 +18,11 @@ ENDINGS = {
     "withdrawn": {"annotations": {AGENT_RESTARTED_AT: None}},
     "excluded": {"labels": {EXCLUDED: ""}},
     "expired": None,
+    "deleted": None,
 }
 
 
-async def silence_first_node(cluster: Cluster, announcement: str) -> None:
+async def silence_first_node(cluster: Cluster, announcement: str | None) -> None:
     """A second node can take over."""
     await cluster.plane.nodes.add("node-2")
     status = {"addresses": [{"type": "InternalIP", "address": "198.51.100.2"}]}
@@ -44,8 +45,11 @@ def test_the_node_serves_until_its_announcement_ends(pool, ending):
     async def test(cluster):
         await cluster.create("web")
         await silence_first_node(cluster, rfc3339(cluster.plane.clock.now()))
+        await cluster.change_leader(pool)
         assert is_on_first_node(await cluster.settled())
-        if metadata := ENDINGS[ending]:
+        if ending == "deleted":
+            await cluster.client.delete("nodes", "node-1")
+        elif metadata := ENDINGS[ending]:
             await cluster.client.patch("nodes", "node-1", {"metadata": metadata})
         else:
             await asyncio.sleep(RESTART_S)
@@ -60,6 +64,28 @@ def test_a_stale_or_invalid_announcement_delays_nothing(pool, announcement):
     async def test(cluster):
         assert is_on_first_node(await cluster.create("web"))
         await silence_first_node(cluster, announcement)
+        assert not is_on_first_node(await cluster.settled())
+
+    simulate(pool, test)
+
+
+@BALANCERS
+def test_a_silent_node_with_the_only_local_endpoint_serves_until_it_is_excluded(pool):
+    endpoint = {"addresses": ["10.244.0.5"], "nodeName": "node-1", "conditions": {"ready": False, "serving": True}}
+    endpoint_slice = {
+        "apiVersion": "discovery.k8s.io/v1",
+        "kind": "EndpointSlice",
+        "metadata": {"name": "web", "labels": {"kubernetes.io/service-name": "web"}},
+        "addressType": "IPv4",
+        "endpoints": [endpoint],
+    }
+
+    async def test(cluster):
+        await cluster.create("web", externalTrafficPolicy="Local")
+        await cluster.client.create(endpoint_slice)
+        await silence_first_node(cluster, None)
+        assert is_on_first_node(await cluster.settled())
+        await cluster.client.patch("nodes", "node-1", {"metadata": ENDINGS["excluded"]})
         assert not is_on_first_node(await cluster.settled())
 
     simulate(pool, test)

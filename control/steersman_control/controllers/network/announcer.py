@@ -107,7 +107,7 @@ def choose(view: View, current: str) -> str:
         return current  # no node has endpoints: a move would change nothing
     if not candidates and current in view.last_serving:
         return ""  # perhaps only its agent is down, and another node would refuse every client
-    if current not in alive and current in view.restarting:
+    if current in view.restarting and (current not in alive or current in view.last_serving):
         return ""  # it still answers for the address, and a move would reset the open connections
     return max(candidates or alive, key=lambda name: _weight(view.address, name), default="")
 

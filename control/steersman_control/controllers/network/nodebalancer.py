@@ -229,8 +229,8 @@ def _title(key: str, reader: Service) -> str:
 def _candidates(service: Service, view: View) -> list[Host]:
     """Return the nodes that should serve a Service.
 
-    Nodes with endpoints are preferred, and then those that are Ready or restarting. Other nodes are the fallback, so
-    that the Service keeps its ports. A silent node still serves, but its returning agent closes unlisted ports.
+    Nodes with endpoints are preferred, and then those that are Ready or restarting. If none is Ready, the listed ones
+    stay, so that the Service keeps its ports. A silent node still serves, but its returning agent closes unlisted ports.
     """
     requested = canonical(service.spec.load_balancer_ip) or service.spec.load_balancer_ip
     hosts = [
@@ -244,13 +244,12 @@ def _candidates(service: Service, view: View) -> list[Host]:
         public = [_without_private(host) for host in with_pods]
         hosts = [host for host in public if host.addresses_for(service)] or hosts
     hosts = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
-    if any(host.ready for host in hosts):
-        hosts = [host for host in hosts if host.ready or host.name in view.restarting]
+    addresses = {entry.ip for entry in service.status.load_balancer.ingress}
+    listed = {host.name for host in hosts if addresses.intersection(host.addresses_for(service))}
+    wanted = {host.name for host in hosts if host.ready} or listed
+    hosts = [host for host in hosts if host.name in wanted or host.name in view.restarting] or hosts
     # Over the limit, prefer the nodes that the status already lists.
-    listed = {entry.ip for entry in service.status.load_balancer.ingress}
-    return sorted(
-        sorted(hosts, key=lambda host: (listed.isdisjoint(host.addresses_for(service)), host.name))[:MAX_NODES]
-    )
+    return sorted(sorted(hosts, key=lambda host: (host.name not in listed, host.name))[:MAX_NODES])
 
 
 def _without_private(host: Host) -> Host:

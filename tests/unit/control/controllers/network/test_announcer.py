@@ -74,3 +74,6 @@ def test_an_address_waits_for_an_agent_that_restarts_but_not_for_one_that_is_bac
     waiting = view("node-3", nodes={**NODES, "node-3": SILENT_S}, **restarting)
     assert (announcers(waiting, now), reconcile(waiting, now).requeue_after) == ([], SILENT_S)
     assert announcers(view("node-3", **restarting), now) == ["node-2"]
+    assert (
+        announcers(view("node-3", last_serving=frozenset({"node-3"}), **restarting), now) == []
+    )  # its pod is not ready yet

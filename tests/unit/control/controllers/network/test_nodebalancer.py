@@ -99,6 +99,13 @@ def test_a_restarting_node_is_listed_until_its_time_is_up_and_displaces_no_silen
     assert served(web).keys() == {A.address, B.address}
 
 
+@pytest.mark.parametrize("restarting", [{"a": 30.0}, {}])
+def test_a_node_that_failed_earlier_is_not_listed_when_the_last_one_falls_silent(restarting):
+    (web,) = settled(service("web", 80), hosts=(A, B._replace(ready=False)))
+    (web,) = settled(web, hosts=(A._replace(ready=False), B._replace(ready=False)), restarting=restarting)
+    assert served(web).keys() == {A.address}
+
+
 def test_a_local_traffic_policy_and_a_requested_address_select_nodes():
     local, pinned, wrong = settled(
         service("local", 80, externalTrafficPolicy="Local"),
