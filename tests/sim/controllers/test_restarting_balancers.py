@@ -22,11 +22,14 @@ ENDINGS = {
 }
 
 
-async def silence_first_node(cluster: Cluster, announcement: str | None) -> None:
-    """A second node can take over."""
+async def add_second_node(cluster: Cluster) -> None:
     await cluster.plane.nodes.add("node-2")
     status = {"addresses": [{"type": "InternalIP", "address": "198.51.100.2"}]}
     await cluster.client.patch("nodes", "node-2", {"status": status}, subresource="status")
+
+
+async def silence_first_node(cluster: Cluster, announcement: str | None) -> None:
+    await add_second_node(cluster)
     await cluster.client.patch("nodes", "node-1", {"metadata": {"annotations": {AGENT_RESTARTED_AT: announcement}}})
     cluster.plane.nodes.alive.remove("node-1")
     status = {"conditions": [{"type": "Ready", "status": "Unknown"}]}
@@ -34,9 +37,20 @@ async def silence_first_node(cluster: Cluster, announcement: str | None) -> None
     await asyncio.sleep(30)
 
 
-def is_on_first_node(service: Service) -> bool:
-    is_listed = "198.51.100.1" in loadbalancer.addresses(service)
-    return is_listed or service.metadata.annotations.get(ANNOUNCED_BY) == "node-1"
+def endpoint_slice(*endpoints):
+    return {
+        "apiVersion": "discovery.k8s.io/v1",
+        "kind": "EndpointSlice",
+        "metadata": {"name": "web", "labels": {"kubernetes.io/service-name": "web"}},
+        "addressType": "IPv4",
+        "endpoints": list(endpoints),
+    }
+
+
+def serving(service: Service) -> set[str]:
+    if announcing := service.metadata.annotations.get(ANNOUNCED_BY):
+        return {announcing}
+    return {address.replace("198.51.100.", "node-") for address in loadbalancer.addresses(service)}
 
 
 @BALANCERS
@@ -46,14 +60,14 @@ def test_the_node_serves_until_its_announcement_ends(pool, ending):
         await cluster.create("web")
         await silence_first_node(cluster, rfc3339(cluster.plane.clock.now()))
         await cluster.change_leader(pool)
-        assert is_on_first_node(await cluster.settled())
+        assert "node-1" in serving(await cluster.settled())
         if ending == "deleted":
             await cluster.client.delete("nodes", "node-1")
         elif metadata := ENDINGS[ending]:
             await cluster.client.patch("nodes", "node-1", {"metadata": metadata})
         else:
             await asyncio.sleep(RESTART_S)
-        assert not is_on_first_node(await cluster.settled())
+        assert serving(await cluster.settled()) == {"node-2"}
 
     simulate(pool, test)
 
@@ -62,9 +76,9 @@ def test_the_node_serves_until_its_announcement_ends(pool, ending):
 @pytest.mark.parametrize("announcement", ["2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z", "soon"])
 def test_a_stale_or_invalid_announcement_delays_nothing(pool, announcement):
     async def test(cluster):
-        assert is_on_first_node(await cluster.create("web"))
+        assert "node-1" in serving(await cluster.create("web"))
         await silence_first_node(cluster, announcement)
-        assert not is_on_first_node(await cluster.settled())
+        assert serving(await cluster.settled()) == {"node-2"}
 
     simulate(pool, test)
 
@@ -72,23 +86,31 @@ def test_a_stale_or_invalid_announcement_delays_nothing(pool, announcement):
 @BALANCERS
 def test_a_silent_node_with_the_only_local_endpoint_serves_until_it_is_excluded(pool):
     endpoint = {"addresses": ["10.244.0.5"], "nodeName": "node-1", "conditions": {"ready": False, "serving": True}}
-    endpoint_slice = {
-        "apiVersion": "discovery.k8s.io/v1",
-        "kind": "EndpointSlice",
-        "metadata": {"name": "web", "labels": {"kubernetes.io/service-name": "web"}},
-        "addressType": "IPv4",
-        "endpoints": [endpoint],
-    }
 
     async def test(cluster):
         await cluster.create("web", externalTrafficPolicy="Local")
-        await cluster.client.create(endpoint_slice)
+        await cluster.client.create(endpoint_slice(endpoint))
         await silence_first_node(cluster, None)
-        assert is_on_first_node(await cluster.settled())
+        assert "node-1" in serving(await cluster.settled())
         await cluster.client.patch("nodes", "node-1", {"metadata": ENDINGS["excluded"]})
-        assert not is_on_first_node(await cluster.settled())
+        assert serving(await cluster.settled()) == {"node-2"}
 
     simulate(pool, test)
+
+
+@pytest.mark.parametrize(("terminating", "expected"), [(False, "node-1"), (True, "node-2")])
+def test_a_live_node_keeps_an_address_for_a_pod_that_is_unreported_but_not_for_one_that_ends(terminating, expected):
+    conditions = {"ready": False, "serving": True, "terminating": terminating}
+    first = {"addresses": ["10.244.0.5"], "nodeName": "node-1", "conditions": conditions}
+    second = {"addresses": ["10.244.1.5"], "nodeName": "node-2", "conditions": {"ready": True}}
+
+    async def test(cluster):
+        await cluster.create("web", externalTrafficPolicy="Local")
+        await add_second_node(cluster)
+        await cluster.client.create(endpoint_slice(first, second))
+        assert serving(await cluster.settled()) == {expected}
+
+    simulate(POOL, test)
 
 
 def test_the_address_of_the_api_does_not_wait():
@@ -101,8 +123,8 @@ def test_the_address_of_the_api_does_not_wait():
         await cluster.client.create(service)
         await cluster.client.patch(Service, name, {"status": status}, namespace=namespace, subresource="status")
         await asyncio.sleep(3)
-        assert is_on_first_node(await cluster.client.get(Service, name, namespace))
+        assert "node-1" in serving(await cluster.client.get(Service, name, namespace))
         await silence_first_node(cluster, rfc3339(cluster.plane.clock.now()))
-        assert not is_on_first_node(await cluster.client.get(Service, name, namespace))
+        assert serving(await cluster.client.get(Service, name, namespace)) == {"node-2"}
 
     simulate(POOL, test)

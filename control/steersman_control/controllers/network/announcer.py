@@ -33,7 +33,6 @@ from steersman_control.controllers.network import metallb
 from steersman_control.controllers.network.addresspool import AddressPool
 from steersman_control.controllers.network.endpointslice import service_of
 from steersman_control.controllers.network.loadbalancer import addresses, is_left_to_others
-from steersman_control.controllers.network.nodebalancer import serving_nodes
 from steersman_control.controllers.nodes.nodelifecycle import (
     LEASE_S,
     REUNION_S,
@@ -105,9 +104,9 @@ def choose(view: View, current: str) -> str:
         return current
     if not candidates and current in alive:
         return current  # no node has endpoints: a move would change nothing
-    if not candidates and current in view.last_serving:
-        return ""  # perhaps only its agent is down, and another node would refuse every client
-    if current in view.restarting and (current not in alive or current in view.last_serving):
+    if current in view.last_serving and (current in alive or not candidates):
+        return ""  # its agent has yet to report the pods, or another node would refuse every client
+    if current in view.restarting and current not in alive:
         return ""  # it still answers for the address, and a move would reset the open connections
     return max(candidates or alive, key=lambda name: _weight(view.address, name), default="")
 
@@ -229,7 +228,7 @@ class Announcer(Controller[str, View]):
         serving = tuple(map(self._serving_nodes, local))
         names = {service.metadata.annotations.get(ANNOUNCED_BY) for service in services}
         announcers = [node for node in nodes if node.name in names and _is_wanted(node)]
-        last_serving = [serving_nodes(self._slices.by_index("service", service.key)) for service in local]
+        last_serving = [self._serving_nodes(service, or_silent=True) for service in local]
         kept = frozenset(node.name for node in announcers).intersection(*last_serving) if local else frozenset()
         restarting = frozenset(node.name for node in announcers if restart_remaining_s(node, self._clock.now()) > 0)
         if any(service.key == API_SERVICE for service in services):
@@ -249,12 +248,15 @@ class Announcer(Controller[str, View]):
         }
         return frozenset(node.name for node in nodes if node.internal_ip in members)
 
-    def _serving_nodes(self, service: Service) -> frozenset[str]:
+    def _serving_nodes(self, service: Service, *, or_silent: bool = False) -> frozenset[str]:
+        """Return the nodes with ready endpoints. Those of a silent node are not ready, but still marked as serving."""
         return frozenset(
             endpoint.node_name
             for endpoint_slice in self._slices.by_index("service", service.key)
             for endpoint in endpoint_slice.endpoints
-            if endpoint.node_name and endpoint.conditions.ready is not False
+            if endpoint.node_name
+            if endpoint.conditions.ready is not False
+            or (or_silent and endpoint.conditions.serving and not endpoint.conditions.terminating)
         )
 
 

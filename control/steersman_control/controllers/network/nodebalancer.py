@@ -244,7 +244,7 @@ def _candidates(service: Service, view: View) -> list[Host]:
         public = [_without_private(host) for host in with_pods]
         hosts = [host for host in public if host.addresses_for(service)] or hosts
     hosts = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
-    addresses = {entry.ip for entry in service.status.load_balancer.ingress}
+    addresses = {entry.ip for entry in _as_last_written(service, view).status.load_balancer.ingress}
     listed = {host.name for host in hosts if addresses.intersection(host.addresses_for(service))}
     wanted = {host.name for host in hosts if host.ready} or listed
     hosts = [host for host in hosts if host.name in wanted or host.name in view.restarting] or hosts
