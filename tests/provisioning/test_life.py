@@ -19,7 +19,7 @@ from tests.provisioning.commands import NODE_PORT, serve_guestbook
 from tests.provisioning.plays import Site, another_release
 from tests.support.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(3600), each_ansible]
+pytestmark = [pytest.mark.unbounded, pytest.mark.timeout(3600), each_ansible]  # both versions take up to 50 minutes
 HOSTS = (3, 2)
 
 

@@ -52,7 +52,9 @@ def test_fixed_rounds_do_no_harm() -> None:
     assert_harmless(LabCluster, Options(SEED, rounds=FIXED_ROUNDS))
 
 
-@pytest.mark.parametrize("kind", [LabCluster, InstalledCluster], ids=["lab", "installed"])
+@pytest.mark.parametrize(
+    "kind", [LabCluster, pytest.param(InstalledCluster, marks=pytest.mark.unbounded)], ids=["lab", "installed"]
+)
 def test_generated_rounds_do_no_harm(kind: type[Cluster]) -> None:
     """The installed hosts are three, and each is a member and a node."""
     assert_harmless(kind, Options(SEED, rounds=plan.generate(SEED, depth.scaled(2))))
