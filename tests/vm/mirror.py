@@ -10,6 +10,8 @@ import zipfile
 from collections.abc import Iterable
 from pathlib import Path
 
+from packaging.requirements import Requirement
+
 from steersman_installer.packing import GLIBC_MINORS, Platform
 from tests.vm.cache import ROOT, cached, locked, run
 from tests.world import names
@@ -100,8 +102,11 @@ def python_index(
     Their metadata is also served separately (PEP 658), or each wheel is downloaded twice.
     """
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
-    tools = [*project["build-system"]["requires"], "editables", "pip", "uv"]
-    requirements = [*Platform(version, architecture).locked(), *extra]
+    guest = Platform(version, architecture)
+    # pip would evaluate the markers for this machine's Python.
+    builders = filter(guest.needs, map(Requirement, project["build-system"]["requires"]))
+    tools = [*(f"{tool.name}{tool.specifier}" for tool in builders), "editables", "pip", "uv"]
+    requirements = [*guest.locked(), *extra]
     converted = {other: list(Platform(other, architecture).locked()) for other in hosts}
 
     def download(directory: Path, python: str, glibc_minor: int, group: list[str]) -> None:
@@ -124,4 +129,4 @@ def python_index(
                 index.write(f'<a href="{wheel.name}" data-core-metadata="true">{wheel.name}</a>\n')
             wheel.rename(project / wheel.name)
 
-    return cached(f"wheels-{version}-{architecture}", build, requirements, *converted.items())
+    return cached(f"wheels-{version}-{architecture}", build, tools, requirements, *converted.items())
