@@ -10,6 +10,7 @@ from typing import Final
 
 from steersman.types import Deployment, KubeObject, Pod
 from steersman_common.pods.compose import COMPOSE_PROJECT
+from steersman_common.wellknown import NODE_NOT_READY
 
 WAIT_S: Final = 300  # for pods that may not run twice, or have attached volumes: Kubernetes' default toleration
 REPLACE_AFTER_S: Final = 5  # the default toleration of an unreachable node
@@ -22,6 +23,12 @@ SUPERSEDED: Final = "NodeUnreachable"
 def is_superseded(pod: Pod) -> bool:
     """Whether a pod on a silent node no longer counts as a replica. It counts again if the node returns."""
     return pod.status.reason == SUPERSEDED
+
+
+def is_marked_unknown(pod: Pod) -> bool:
+    """Whether the control plane changed the pod's status because its node was silent. The agent must report it again."""
+    ready = pod.condition("Ready")
+    return is_superseded(pod) or NODE_NOT_READY in (pod.status.reason, ready.reason if ready is not None else "")
 
 
 def reason_to_wait(pod: Pod, replica_set: KubeObject | None, deployment: Deployment | None) -> str:

@@ -28,6 +28,7 @@ from steersman_common.network.ipfamilies import Family, family_of, host_port, po
 from steersman_common.network.networkpolicies import NOBODY, ParsedNetworkPolicy, read
 from steersman_common.nodes import conditionfields
 from steersman_common.pods.containeroptions import HEALTHY
+from steersman_common.pods.failover import is_marked_unknown
 from steersman_common.pods.handover import STARTING
 from steersman_common.pods.references import Reference, pod_references
 from steersman_common.pods.stopping import STOPPED_CONDITION
@@ -461,5 +462,6 @@ def _pod_fields_for_nodes(pod: Pod) -> int:
         pod.finished,  # a finished pod no longer keeps its volumes from being restored or moved
         pod.spec,
         [(c.type, c.status) for c in foreign_conditions],
+        metadata.revision if is_marked_unknown(pod) else 0,  # the mark may come after the returned agent's report
     )
     return hash(msgspec.msgpack.encode(relevant_fields))

@@ -27,7 +27,6 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.phase import FINISHED
 from steersman_common.pods import failover
-from steersman_common.wellknown import NODE_NOT_READY
 from steersman_control.api.context import ApiContext
 from steersman_control.sessions.podstatus import agent_options, final_status, merged_status
 from steersman_control.simulation.pods.checkinghost import CHECKED_KINDS
@@ -235,7 +234,7 @@ class Kubelets:
         if pod.deleting and placed.pod.stopped:
             return self._removal(pod, document, merged_status(status, document["status"]))
         own_status = merged_status(status, {})  # without the conditions of other writers
-        if own_status == placed.reported and not _is_marked_unknown(pod):
+        if own_status == placed.reported and not failover.is_marked_unknown(pod):
             return None
         return _Write(key, _status_update(pod, document, merged_status(status, document["status"])), own_status)
 
@@ -311,7 +310,7 @@ def _is_only_progress(old: Pod, new: Pod) -> bool:
     """Whether a change is a status report that needs no reaction. Most changes are the nodes' own reports."""
     if new.finished and not old.finished:  # a test may have written that, and the pod's resources are free
         return False
-    if new.deleting or new.spec.readiness_gates or _is_marked_unknown(new):
+    if new.deleting or new.spec.readiness_gates or failover.is_marked_unknown(new):
         return False
     before, after = old.metadata, new.metadata
     return (
@@ -319,14 +318,6 @@ def _is_only_progress(old: Pod, new: Pod) -> bool:
         and (before.uid, before.generation) == (after.uid, after.generation)
         and (before.labels, before.annotations) == (after.labels, after.annotations)
     )
-
-
-def _is_marked_unknown(pod: core.Pod) -> bool:
-    """Whether the control plane has changed the pod's status while its node was lost."""
-    if failover.is_superseded(pod):
-        return True
-    ready = pod.condition("Ready")
-    return NODE_NOT_READY in (pod.status.reason, ready.reason if ready is not None else "")
 
 
 def _status_update(pod: core.Pod, document: Document, status: Document) -> pb.UpdateRequest:

@@ -1,9 +1,9 @@
 """Reports the state of the node and its pods to the control plane, until each change is acknowledged.
 
 Changes are batched for a short window (shorter for urgent ones), and a report carries each pod's latest status. Only one
-report is in flight at a time, so a slow control plane gets larger reports instead of more. An acknowledged status is not
-sent again in the same session. An unacknowledged report is resent in the next session. Events are sent in separate
-reports and never delay a status.
+report is in flight at a time, so a slow control plane gets larger reports instead of more. An acknowledged status is
+sent again only if the control plane overwrites it. An unacknowledged report is resent in the next session. Events are
+sent in separate reports and never delay a status.
 
 A pod's intermediate state is held back at first, also while other pods are reported. So a pod that starts or stops
 quickly costs the control plane one status write.
@@ -88,6 +88,12 @@ class Reporter:
         elif uid not in self._dirty:
             self._held[uid] = None
             self._has_held.set()
+
+    def repeat(self, uid: str) -> None:
+        """Queue a pod's status although it has not changed, because the control plane has overwritten it."""
+        self._acknowledged.pop(uid, None)
+        self._unacknowledged.pop(uid, None)
+        self.changed(uid, urgent=True)
 
     def _queue(self, uid: str) -> None:
         self._held.pop(uid, None)

@@ -19,7 +19,7 @@ from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import has_finished
 from steersman_common.kubelet.state import PodLocal
 from steersman_common.kubelet.status import record_transitions
-from steersman_common.pods import oomkills
+from steersman_common.pods import failover, oomkills
 from steersman_common.pods.references import claim_name
 from steersman_node.controlplane import fencing
 from steersman_node.controlplane.reporter import Observation, Reporter
@@ -133,6 +133,8 @@ class PodWorkers(Mapping[str, PodWorker]):
                     worker.save()
                 if worker.desired is not pod:
                     worker.update(pod, documents[pod.key])
+                    if failover.is_marked_unknown(pod):
+                        self._reporter.repeat(pod.uid)
             case Kill(uid=uid, reason=reason):
                 worker = self._workers[uid]
                 if not worker.torn_down:

@@ -230,6 +230,29 @@ async def test_conditions_of_others_survive_the_agents_reports(plane: Any, host:
     assert (await plane.pod("web")).condition("DisruptionTarget").status == "True"
 
 
+@pytest.mark.parametrize(
+    "mark",
+    [
+        {"conditions": [{"type": "Ready", "status": "False", "reason": "NodeNotReady"}]},
+        {"reason": "NodeNotReady"},
+        {"reason": "NodeUnreachable"},
+    ],
+    ids=["unready", "unknown", "superseded"],
+)
+async def test_a_pod_that_is_marked_after_its_node_has_returned_is_reported_again(
+    plane: Any, host: Any, until: Any, mark: dict[str, Any]
+) -> None:
+    async def is_unmarked() -> bool:
+        return bool(await plane.ready("web")) and not (await plane.pod("web")).status.reason
+
+    await plane.run_pod("web")
+    await until(is_unmarked)
+    await plane.client.patch(
+        "pods", "web", {"status": mark}, namespace="default", subresource="status", format="strategic"
+    )
+    await until(is_unmarked)
+
+
 async def test_what_becomes_of_a_node_is_reported_in_its_events(plane: Any, host: Any, until: Any) -> None:
     await until(lambda: _reasons(plane, {"Starting", "NodeHasSufficientMemory", "NodeReady"}))
     assert await _reasons(plane, {"NodeNotReady"}) is None
