@@ -102,10 +102,10 @@ def choose(view: View, current: str) -> str:
     candidates = alive.intersection(*view.serving)
     if current in candidates:
         return current
-    if not candidates and current in alive:
-        return current  # no node has endpoints: a move would change nothing
-    if current in view.last_serving and (current in alive or not candidates):
-        return ""  # its agent has yet to report the pods, or another node would refuse every client
+    if current in alive and (not candidates or current in view.last_serving):
+        return current  # a move would change nothing, or its agent has yet to report the pods
+    if not candidates and current in view.last_serving:
+        return ""  # perhaps only its agent is down, and another node would refuse every client
     if current in view.restarting and current not in alive:
         return ""  # it still answers for the address, and a move would reset the open connections
     return max(candidates or alive, key=lambda name: _weight(view.address, name), default="")

@@ -245,7 +245,9 @@ def _candidates(service: Service, view: View) -> list[Host]:
         hosts = [host for host in public if host.addresses_for(service)] or hosts
     hosts = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
     addresses = {entry.ip for entry in _as_last_written(service, view).status.load_balancer.ingress}
-    listed = {host.name for host in hosts if addresses.intersection(host.addresses_for(service))}
+    # Nodes behind one router share an address, so prefer those whose addresses are all listed.
+    listed = {host.name for host in hosts if addresses.issuperset(host.addresses_for(service))}
+    listed = listed or {host.name for host in hosts if addresses.intersection(host.addresses_for(service))}
     wanted = {host.name for host in hosts if host.ready} or listed
     hosts = [host for host in hosts if host.name in wanted or host.name in view.restarting] or hosts
     # Over the limit, prefer the nodes that the status already lists.

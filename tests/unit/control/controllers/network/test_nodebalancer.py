@@ -106,6 +106,13 @@ def test_a_node_that_failed_earlier_is_not_listed_when_the_last_one_falls_silent
     assert served(web).keys() == {A.address}
 
 
+def test_a_failed_node_is_not_listed_for_the_address_that_it_shares_with_the_last_one():
+    last, failed = A._replace(second_address="fd00::1"), Host("b", A.address, ready=False, second_address="fd00::2")
+    (web,) = settled(service("web", 80, ipFamilies=["IPv4", "IPv6"]), hosts=(last, failed))
+    (web,) = settled(web, hosts=(last._replace(ready=False), failed))
+    assert served(web).keys() == {A.address, "fd00::1"}
+
+
 def test_a_local_traffic_policy_and_a_requested_address_select_nodes():
     local, pinned, wrong = settled(
         service("local", 80, externalTrafficPolicy="Local"),
