@@ -24,4 +24,4 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
         sdk["generate"](root / "proto", "steersman_node/**/*.proto", root / "node")
         subprocess.run([sys.executable, "-B", "-m", DASHBOARDS], cwd=root / "monitoring", check=True)
         if self.target_name == "wheel":
-            build_data["force_include"]["lab/steersman_lab/steersman_root.pth"] = "steersman_root.pth"
+            build_data["force_include"]["lab/steersman_root.pth"] = "steersman_root.pth"

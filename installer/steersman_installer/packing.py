@@ -167,7 +167,7 @@ def assemble(directory: Path, release: Release) -> None:
     site = _create_environment(directory, release)
     for name, source in _own_code().items():
         shutil.copytree(source, site / name)
-    shutil.copy2(site / "steersman_lab" / "steersman_root.pth", site)  # users unpack archives in their home
+    shutil.copy2(str(distribution("steersman").locate_file("steersman_root.pth")), site)  # users unpack in their home
     metadata = site / f"steersman-{VERSION}.dist-info"
     (metadata / "licenses").mkdir(parents=True)
     for name in ("METADATA", "WHEEL", "entry_points.txt", "licenses/LICENSE", "licenses/NOTICE"):

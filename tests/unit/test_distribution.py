@@ -140,6 +140,19 @@ def test_the_full_wheel_has_the_generated_files_and_the_data(wheels: dict[str, Z
     assert generated | data <= files
 
 
+def test_an_installed_wheel_has_all_that_a_release_for_hosts_needs(wheels, tmp_path) -> None:
+    wheels["full"].extractall(tmp_path / "site")
+    script = (
+        "import pathlib; from steersman_installer import packing; "
+        "packing._installed_dependencies = list; "  # copying them takes seconds
+        "packing.assemble(pathlib.Path('../release'), packing.running_release())"
+    )
+    subprocess.run([sys.executable, "-c", script], cwd=tmp_path / "site", check=True)
+    (site,) = tmp_path.glob("release/lib/*/site-packages")
+    needed = (name for name in wheels["full"].namelist() if name.startswith("steersman") and "RECORD" not in name)
+    assert [name for name in needed if not (site / name).exists()] == []
+
+
 def test_all_wheels_have_the_models_and_the_proto_files(wheels: dict[str, ZipFile]) -> None:
     expected = {
         "steersman/models/core_v1.py",
