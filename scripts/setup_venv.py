@@ -36,6 +36,7 @@ INPUTS: Final = (
     "sdk/pyproject.toml",
     "sdk/steersman/version.py",
     "scripts/generate.py",
+    "lab/steersman_root.pth",
     "control/steersman_control/api/pythonpolicies/definition.py",
     "control/steersman_control/ingress/gateway/definitions.py",
     "sdk/generate.py",

@@ -20,6 +20,7 @@ import tempfile
 import zipfile
 from importlib.metadata import Distribution, EntryPoints, distribution
 from importlib.resources import files
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -127,6 +128,11 @@ def _own_code() -> dict[str, Path]:
     return {name: Path(str(files(name))) for name in PACKAGES}
 
 
+def _root_hook() -> Path:
+    """The file that keeps root from writing bytecode into a user's installation."""
+    return Path(str(distribution("steersman").locate_file("steersman_root.pth")))
+
+
 def _source_files(package: Path) -> list[Path]:
     """Return a package's files, except bytecode. In a checkout, the examples are behind a symbolic link."""
     paths = []
@@ -152,7 +158,7 @@ def _installed_dependencies() -> list[Distribution]:
 def running_release() -> Release:
     """The release that `assemble` makes of the running installation."""
     digest = hashlib.sha256(f"{Platform.native()}".encode())
-    digest.update((distribution("steersman").read_text("entry_points.txt") or "").encode())
+    digest.update((distribution("steersman").read_text("entry_points.txt") or "").encode() + _root_hook().read_bytes())
     for name, directory in _own_code().items():
         for path in _source_files(directory):
             digest.update(f"{name}/{path.relative_to(directory)}".encode() + path.read_bytes())
@@ -167,7 +173,7 @@ def assemble(directory: Path, release: Release) -> None:
     site = _create_environment(directory, release)
     for name, source in _own_code().items():
         shutil.copytree(source, site / name)
-    shutil.copy2(str(distribution("steersman").locate_file("steersman_root.pth")), site)  # users unpack in their home
+    shutil.copy2(_root_hook(), site)  # users unpack archives in their home
     metadata = site / f"steersman-{VERSION}.dist-info"
     (metadata / "licenses").mkdir(parents=True)
     for name in ("METADATA", "WHEEL", "entry_points.txt", "licenses/LICENSE", "licenses/NOTICE"):
@@ -233,6 +239,11 @@ def _is_needed(name: str, source: Path | zipfile.Path) -> bool:
 
 def _download_dependencies(site: Path, target: Platform, lock_file: Path) -> None:
     """Add the locked packages to `site`. Their markers are evaluated here, because pip would do that for this machine."""
+    if find_spec("pip") is None:
+        raise InstallError(
+            f"{sys.prefix} lacks pip, which downloads the packages for {target}. Install pip there, or use an archive "
+            f"from `scripts/build-release --python {target.python} --arch {target.architecture}`"
+        )
     tags = [f"manylinux_2_{minor}" for minor in GLIBC_MINORS] + ["manylinux2014"]
     pip = module_command("pip", "download", "--quiet", "--disable-pip-version-check", "--no-deps")
     pip += ["--only-binary=:all:", f"--python-version={target.python}"]

@@ -82,6 +82,13 @@ def test_a_releases_id_depends_on_the_files_behind_a_link(tmp_path, monkeypatch)
     assert packing.running_release() != before
 
 
+def test_a_conversion_without_pip_names_the_archive_to_build(tmp_path, monkeypatch):
+    archive = write_archive(tmp_path / "source", {})
+    monkeypatch.setitem(sys.modules, "pip", None)
+    with pytest.raises(InstallError, match=r"scripts/build-release --python 3\.13 --arch aarch64"):
+        packing.convert(archive, tmp_path / "converted", Platform("3.13", "aarch64"))
+
+
 def test_a_release_is_not_unpacked_in_tmp_which_may_be_in_memory(tmp_path, monkeypatch):
     source, target = tmp_path / "source", Platform("3.13", "aarch64")
     archive = write_archive(source, {})
