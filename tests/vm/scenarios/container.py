@@ -15,7 +15,8 @@ from tests.world import names
 
 MACHINE = reference.MACHINE
 OPTIONS = shlex.join(json.loads((ROOT / ".devcontainer" / "devcontainer.json").read_text())["runArgs"])
-RUN = f"sudo docker run --volume {CLONE}:{CLONE} --workdir {CLONE}"
+WORLD_CA = "/usr/local/share/ca-certificates"  # trusted once ./quickstart has installed ca-certificates
+RUN = f"sudo docker run --volume {CLONE}:{CLONE} --volume {WORLD_CA}:{WORLD_CA}:ro --workdir {CLONE}"
 INSIDE = "sudo docker exec --interactive dev"
 STEER = f"{INSIDE} .venv/bin/steer"
 
