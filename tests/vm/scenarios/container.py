@@ -16,7 +16,7 @@ from tests.world import names
 MACHINE = reference.MACHINE
 OPTIONS = shlex.join(json.loads((ROOT / ".devcontainer" / "devcontainer.json").read_text())["runArgs"])
 WORLD_CA = "/usr/local/share/ca-certificates"  # trusted once ./quickstart has installed ca-certificates
-RUN = f"sudo docker run --volume {CLONE}:{CLONE} --volume {WORLD_CA}:{WORLD_CA}:ro --workdir {CLONE}"
+RUN = f"sudo docker run --volume {CLONE}:{CLONE} --workdir {CLONE}"
 INSIDE = "sudo docker exec --interactive dev"
 STEER = f"{INSIDE} .venv/bin/steer"
 
@@ -45,7 +45,7 @@ def unprivileged(guest: Guest) -> None:
 
 def quickstart(guest: Guest) -> None:
     """The guestbook runs on an overlay root, in a cgroup namespace whose root has processes."""
-    guest.run(f"{RUN} --name dev --detach {OPTIONS} debian sleep infinity")
+    guest.run(f"{RUN} --volume {WORLD_CA}:{WORLD_CA}:ro --name dev --detach {OPTIONS} debian sleep infinity")
     assert guest.run(f"{INSIDE} sh -c 'cat /proc/1/cgroup; stat -fc %T /var/lib'").split() == ["0::/", "overlayfs"]
     assert "* signed by quickstart" in guest.run(f"{INSIDE} ./quickstart {LAB_SIZE}")
     guest.run(f"{STEER} delete --wait=false -f examples/guestbook/")
