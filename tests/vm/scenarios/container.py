@@ -19,6 +19,15 @@ WORLD_CA = "/usr/local/share/ca-certificates"  # trusted once ./quickstart has i
 RUN = f"sudo docker run --volume {CLONE}:{CLONE} --workdir {CLONE}"
 INSIDE = "sudo docker exec --interactive dev"
 STEER = f"{INSIDE} .venv/bin/steer"
+RESERVED_CLASS = """\
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: reserved}
+provisioner: steersman.io/local
+parameters: {size: reserved}
+volumeBindingMode: WaitForFirstConsumer
+---
+"""
 
 
 def image(guest: Guest) -> None:
@@ -53,7 +62,8 @@ def quickstart(guest: Guest) -> None:
 
 def volume(guest: Guest) -> None:
     """A pod gets its memory limit, and a volume on a loop device that is newer than the container."""
-    manifest = Path(__file__).with_name("first_hour.yaml").read_text()
+    manifest = RESERVED_CLASS + Path(__file__).with_name("first_hour.yaml").read_text()
+    manifest = manifest.replace("  accessModes:", "  storageClassName: reserved\n  accessModes:")
     guest.run(f"{STEER} apply -f -", stdin=manifest.replace("image: busybox", f"image: {BUSYBOX}").encode())
     guest.run(f"{STEER} rollout status deploy/notes --timeout 15m")
     script = f"echo {NOTE} >/notes/today; cat /sys/fs/cgroup/memory.max; grep /notes /proc/mounts"
