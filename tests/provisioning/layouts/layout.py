@@ -224,7 +224,7 @@ class Layout:
     def use_playbooks_credentials(self) -> None:
         """Let `steer` on the control host use the cluster that site.yml has installed."""
         kubeconfig = give(self.site, self.control, "kubeconfig", self.site.steer("kubeconfig").encode())
-        self.on(self.control, f"install -D -m 600 {kubeconfig} .kube/config")
+        self.on(self.control, f"install -D -m 600 {kubeconfig} .steersman/config.yaml")
 
     def link_release(self, unpacked: Path, release_id: str) -> None:
         """Give each host the package, and the copy that the installer would make of it, as hard links."""
