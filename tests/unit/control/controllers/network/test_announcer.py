@@ -74,6 +74,8 @@ def test_an_address_waits_for_an_agent_that_restarts_but_not_for_one_that_is_bac
     waiting = view("node-3", nodes={**NODES, "node-3": SILENT_S}, **restarting)
     assert (announcers(waiting, now), reconcile(waiting, now).requeue_after) == ([], SILENT_S)
     assert announcers(view("node-3", **restarting), now) == ["node-2"]
+    unreported = view("node-3", last_serving=frozenset({"node-3"}), **restarting)
+    assert announcers(unreported, now) == []
 
 
 def test_a_node_that_has_yet_to_report_its_pod_keeps_the_address_and_is_checked_when_its_heartbeat_is_due(now):
