@@ -84,8 +84,10 @@ def test_a_stale_or_invalid_announcement_delays_nothing(pool, announcement):
 
 
 @BALANCERS
-def test_a_silent_node_with_the_only_local_endpoint_serves_until_it_is_excluded(pool):
-    endpoint = {"addresses": ["10.244.0.5"], "nodeName": "node-1", "conditions": {"ready": False, "serving": True}}
+@pytest.mark.parametrize("terminating", [False, True])
+def test_a_silent_node_with_the_only_local_endpoint_serves_until_it_is_excluded(pool, terminating):
+    conditions = {"ready": False, "serving": True, "terminating": terminating}
+    endpoint = {"addresses": ["10.244.0.5"], "nodeName": "node-1", "conditions": conditions}
 
     async def test(cluster):
         await cluster.create("web", externalTrafficPolicy="Local")

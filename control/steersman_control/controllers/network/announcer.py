@@ -25,6 +25,7 @@ from typing import Final, NamedTuple
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Node, Service
+from steersman.types.apps import EndpointConditions
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.network.ipfamilies import IPV4
 from steersman_common.nodes.nodelabels import EXCLUDED
@@ -228,13 +229,14 @@ class Announcer(Controller[str, View]):
         serving = tuple(map(self._serving_nodes, local))
         names = {service.metadata.annotations.get(ANNOUNCED_BY) for service in services}
         announcers = [node for node in nodes if node.name in names and _is_wanted(node)]
-        last_serving = [self._serving_nodes(service, or_silent=True) for service in local]
+        silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease())
+        alive = {name for name, silence in silences.items() if silence < silent_s}
+        last_serving = [self._last_serving_nodes(service, alive) for service in local]
         kept = frozenset(node.name for node in announcers).intersection(*last_serving) if local else frozenset()
         restarting = frozenset(node.name for node in announcers if restart_remaining_s(node, self._clock.now()) > 0)
         if any(service.key == API_SERVICE for service in services):
             serving += (self._control_hosts(nodes),)
             restarting = frozenset()  # if the host has really failed, the owner needs the API to withdraw that
-        silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease())
         return View(key, services, silences, serving, self._heartbeats.deaf, silent_s, kept, restarting)
 
     def _control_hosts(self, nodes: Iterable[Node]) -> frozenset[str]:
@@ -248,16 +250,28 @@ class Announcer(Controller[str, View]):
         }
         return frozenset(node.name for node in nodes if node.internal_ip in members)
 
-    def _serving_nodes(self, service: Service, *, or_silent: bool = False) -> frozenset[str]:
-        """Return the nodes with ready endpoints. Those of a silent node are not ready, but still marked as serving."""
-        return frozenset(
-            endpoint.node_name
+    def _serving_nodes(self, service: Service) -> frozenset[str]:
+        """Return the nodes with ready endpoints."""
+        return frozenset(node for node, conditions in self._endpoints(service) if conditions.ready is not False)
+
+    def _last_serving_nodes(self, service: Service, alive: set[str]) -> frozenset[str]:
+        """Return the nodes whose endpoints serve. Those of a silent node are not ready, but still marked as serving.
+
+        A terminating pod does not count on a live node, which would otherwise keep the address until the pod is gone.
+        """
+        return self._serving_nodes(service).union(
+            node
+            for node, conditions in self._endpoints(service)
+            if conditions.serving and not (conditions.terminating and node in alive)
+        )
+
+    def _endpoints(self, service: Service) -> list[tuple[str, EndpointConditions]]:
+        return [
+            (endpoint.node_name, endpoint.conditions)
             for endpoint_slice in self._slices.by_index("service", service.key)
             for endpoint in endpoint_slice.endpoints
             if endpoint.node_name
-            if endpoint.conditions.ready is not False
-            or (or_silent and endpoint.conditions.serving and not endpoint.conditions.terminating)
-        )
+        ]
 
 
 def _is_eligible(node: Node) -> bool:
