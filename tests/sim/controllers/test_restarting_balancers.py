@@ -115,6 +115,21 @@ def test_a_live_node_keeps_an_address_for_a_pod_that_is_unreported_but_not_for_o
     simulate(POOL, test)
 
 
+def test_an_address_stays_with_a_terminating_pod_before_its_silent_node_counts_as_lost():
+    conditions = {"ready": False, "serving": True, "terminating": True}
+    endpoint = {"addresses": ["10.244.0.5"], "nodeName": "node-1", "conditions": conditions}
+
+    async def test(cluster):
+        await cluster.create("web", externalTrafficPolicy="Local")
+        await add_second_node(cluster)
+        await cluster.client.create(endpoint_slice(endpoint))
+        cluster.plane.nodes.alive.remove("node-1")
+        await asyncio.sleep(2 * announcer.SILENT_S)
+        assert serving(await cluster.client.get(Service, "web", "default")) == {"node-1"}
+
+    simulate(POOL, test)
+
+
 def test_the_address_of_the_api_does_not_wait():
     namespace, name = announcer.API_SERVICE.split("/")
     spec = {"type": "LoadBalancer", "loadBalancerClass": announcer.API_CLASS, "ports": [{"port": 6443}]}

@@ -56,6 +56,7 @@ class View:
         nodes: the seconds since the last heartbeat of each eligible node.
         serving: for each Service with externalTrafficPolicy Local, the nodes with ready endpoints.
         last_serving: the announcing nodes whose endpoints of those Services served when they were last heard of.
+            A terminating pod counts only on a silent node.
         restarting: the announcing nodes whose agents restart as announced.
         deaf: the leader receives no heartbeats from any node.
         silent_s: the seconds without a heartbeat that trigger a failover. It grows with the heartbeat period.
