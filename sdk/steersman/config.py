@@ -121,8 +121,9 @@ def _load(path: Path, cluster: str) -> ClusterConfig:
 
         raise ConfigError(
             f"{path} has no current cluster: start one with `steer lab up`, or select one with `steer config "
-            "use-context NAME`. An installed cluster's configuration is on the machine that ran the playbook, or "
-            "on the control hosts if `steer cluster init` installed it" + kubeconfig_hint()
+            "use-context NAME`. After `steer cluster init`, the control hosts have a configuration. After the playbook, "
+            "set STEERSMAN_CONFIG to ~/.steersman/clusters/NAME/config.yaml on the machine that ran it"
+            + kubeconfig_hint()
         )
     entry = document["clusters"].get(name)
     if not isinstance(entry, dict):
