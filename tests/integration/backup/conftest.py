@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from steersman_node.host import mounts
 from steersman_node.volumes.transfer import changes
 from steersman_storage.backup.repository.restic import PASSWORD_VARIABLES, Restic
 from tests.integration.backup.layered import RECENT_S
-from tests.integration.volumes.conftest import detach_images
+from tests.integration.volumes.conftest import remove_disks
 from tests.integration.volumes.transfers import TransferHost
 from tests.support.restic import create_repository
 
@@ -31,6 +30,4 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TransferHo
     """A node whose volumes are in the temporary directory."""
     monkeypatch.setattr(changes, "RECENT_S", RECENT_S)
     yield TransferHost(tmp_path)
-    detach_images(tmp_path)
-    for place in mounts.mounts_below(tmp_path):
-        mounts.unmount(place)
+    remove_disks(tmp_path)

@@ -63,17 +63,24 @@ class Disk:
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Disk]:
     yield Disk(tmp_path)
-    detach_images(tmp_path)  # first, because an image on a small disk cannot be found after its unmount
-    for place in mounts.mounts_below(tmp_path):
+    remove_disks(tmp_path)
+
+
+def remove_disks(folder: Path) -> None:
+    """Free the loop devices, mounts and images below a folder. pytest keeps the folder, and all images take 17 GB."""
+    for image in _images_below(folder):  # first, because an image on a small disk cannot be found after its unmount
+        with suppress(FileNotFoundError):
+            loopdevices.detach(image)
+    for place in mounts.mounts_below(folder):
         mounts.unmount(place)
+    assert not mounts.mounts_below(folder), "the images below a remaining mount may not be the test's own"
+    for image in _images_below(folder):
+        image.unlink(missing_ok=True)
 
 
-def detach_images(folder: Path) -> None:
-    """Free the loop devices of the images below a folder, in which a thread of the trash may still be erasing."""
-    for parent, _, names in os.walk(folder):
-        for name in fnmatch.filter(names, "*.img"):
-            with suppress(FileNotFoundError):
-                loopdevices.detach(Path(parent, name))
+def _images_below(folder: Path) -> list[Path]:
+    """A thread of the trash may still be erasing, so a listed image can be gone."""
+    return [Path(parent, name) for parent, _, names in os.walk(folder) for name in fnmatch.filter(names, "*.img")]
 
 
 def free(place: Path) -> int:

@@ -33,7 +33,7 @@ from steersman_node.volumes.transfer.mirror import Mirror
 from steersman_node.volumes.upkeep import clones, preparation
 from tests.integration.backup.layered import RECENT_S, describe
 from tests.integration.volumes import writer
-from tests.integration.volumes.conftest import detach_images
+from tests.integration.volumes.conftest import remove_disks
 from tests.integration.volumes.transfers import TransferHost, pod
 from tests.support import depth
 from tests.support.patience import wait_until
@@ -47,9 +47,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TransferHo
     monkeypatch.setattr(changes, "RECENT_S", RECENT_S)
     writer.make_outside(tmp_path / "outside")
     yield TransferHost(tmp_path)
-    detach_images(tmp_path)
-    for place in mounts.mounts_below(tmp_path):
-        mounts.unmount(place)
+    remove_disks(tmp_path)
 
 
 def directories_on(kind: str, host: TransferHost, tmp_path: Path) -> tuple[Path, Path]:
