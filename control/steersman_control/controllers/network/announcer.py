@@ -100,7 +100,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
 
 def choose(view: View, current: str) -> str:
     """Return the node that should announce the address, or "" to wait."""
-    alive = {name for name, silence in view.nodes.items() if silence < view.silent_s}
+    alive = _alive(view.nodes, view.silent_s)
     candidates = alive.intersection(*view.serving)
     if current in candidates:
         return current
@@ -111,6 +111,10 @@ def choose(view: View, current: str) -> str:
     if current in view.restarting and current not in alive:
         return ""  # it still answers for the address, and a move would reset the open connections
     return max(candidates or alive, key=lambda name: _weight(view.address, name), default="")
+
+
+def _alive(silences: Mapping[str, float], silent_s: float) -> set[str]:
+    return {name for name, silence in silences.items() if silence < silent_s}
 
 
 def _weight(address: str, node: str) -> bytes:
@@ -231,7 +235,7 @@ class Announcer(Controller[str, View]):
         names = {service.metadata.annotations.get(ANNOUNCED_BY) for service in services}
         announcers = [node for node in nodes if node.name in names and _is_wanted(node)]
         silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease())
-        alive = {name for name, silence in silences.items() if silence < silent_s}
+        alive = _alive(silences, silent_s)
         last_serving = [self._last_serving_nodes(service, alive) for service in local]
         kept = frozenset(node.name for node in announcers).intersection(*last_serving) if local else frozenset()
         restarting = frozenset(node.name for node in announcers if restart_remaining_s(node, self._clock.now()) > 0)
