@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -17,14 +18,16 @@ from steersman_common.volumes.listing import lineage_in
 from steersman_common.volumes.local import LOSS_ACCEPTED
 from steersman_node.state.persistentvolumes import PersistentVolume
 from steersman_node.volumes.records import inventory, lineage, provisioned
+from tests.integration.volumes.conftest import remove_disks
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 
 Document = dict[str, Any]
 
 
 @pytest.fixture
-def host(tmp_path: Path) -> TransferHost:
-    return TransferHost(tmp_path)
+def host(tmp_path: Path) -> Iterator[TransferHost]:
+    yield TransferHost(tmp_path)
+    remove_disks(tmp_path)
 
 
 @pytest.fixture

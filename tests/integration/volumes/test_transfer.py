@@ -26,11 +26,11 @@ from steersman_lab import cgroups
 from steersman_node.host import mounts
 from steersman_node.state.persistentvolumes import PersistentVolume
 from steersman_node.volumes.copying import freezer, freezing
-from steersman_node.volumes.diskimages import loopdevices
 from steersman_node.volumes.files import archives
 from steersman_node.volumes.records import inventory, replaced, shared, staging
 from steersman_node.volumes.transfer import export, volumecopy
 from steersman_storage.volumes.orphaned import affinity
+from tests.integration.volumes.conftest import remove_disks
 from tests.integration.volumes.transfers import DESCRIBE, FILL, Frame, Peer, Start, TransferHost, shell
 from tests.support.patience import wait_until
 
@@ -57,9 +57,7 @@ def host(tmp_path: Path) -> Iterator[TransferHost]:
     yield TransferHost(tmp_path)
     for place in mounts.mounts_below(tmp_path):
         freezer.thaw(Path(place))
-        mounts.unmount(place)
-    for image in tmp_path.glob("*/*.img"):
-        loopdevices.detach(image)
+    remove_disks(tmp_path)
 
 
 @pytest.mark.parametrize("watched", [False, True], ids=["image to directory", "directory to image"])
