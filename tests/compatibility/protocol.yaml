@@ -103,6 +103,12 @@ steersman.v1.ChangeName.type: 2 steersman.v1.Type
 steersman.v1.ChangesRequest.limit: 2 int32
 steersman.v1.ChangesRequest.namespace: 1 string
 steersman.v1.ChangesResponse.json: 1 bytes
+steersman.v1.CheckProxiesRequest.host: 3 string
+steersman.v1.CheckProxiesRequest.name: 2 string
+steersman.v1.CheckProxiesRequest.namespace: 1 string
+steersman.v1.CheckProxiesResponse.DelaysEntry.key: 1 string
+steersman.v1.CheckProxiesResponse.DelaysEntry.value: 2 string
+steersman.v1.CheckProxiesResponse.delays: 1 repeated steersman.v1.CheckProxiesResponse.DelaysEntry
 steersman.v1.Cluster/AddMember: steersman.v1.AddMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/AddPodRange: steersman.v1.PodRangeRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/AddUser: steersman.v1.AddUserRequest -> steersman.v1.AddUserResponse
@@ -417,6 +423,7 @@ steersman.v1.ObjectResponse.object: 1 steersman.v1.Object
 steersman.v1.Objects/Apply: steersman.v1.ApplyRequest -> steersman.v1.WriteResponse
 steersman.v1.Objects/Batch: steersman.v1.BatchRequest -> steersman.v1.BatchResponse
 steersman.v1.Objects/Changes: steersman.v1.ChangesRequest -> steersman.v1.ChangesResponse
+steersman.v1.Objects/CheckProxies: steersman.v1.CheckProxiesRequest -> steersman.v1.CheckProxiesResponse
 steersman.v1.Objects/Create: steersman.v1.CreateRequest -> steersman.v1.WriteResponse
 steersman.v1.Objects/Delete: steersman.v1.DeleteRequest -> steersman.v1.WriteResponse
 steersman.v1.Objects/DeleteCollection: steersman.v1.DeleteCollectionRequest -> steersman.v1.ListResponse

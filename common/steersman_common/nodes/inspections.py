@@ -260,6 +260,16 @@ class Response(Struct, frozen=True):
     timed_out: bool = False
 
 
+class CheckHttps(Struct, frozen=True, tag=True):
+    """Asks whether the node's proxy accepts TLS connections for a host, with the certificate in `secret` if that is set.
+
+    The reply says what is missing. It is empty if nothing is, or if the node is excluded from serving Ingresses.
+    """
+
+    host: str
+    secret: str = ""
+
+
 # --- Services ---
 
 
@@ -369,6 +379,7 @@ Question = (
     | MeasurePaths
     | FindRoute
     | SendRequest
+    | CheckHttps
     | CountBackends
     | MeasurePod
     | MeasureNode

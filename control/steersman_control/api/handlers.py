@@ -26,6 +26,7 @@ from steersman_control.api.reads.guard import guarded, guarded_stream
 from steersman_control.api.reads.hostdata import survey_data
 from steersman_control.api.reads.objects import ObjectReader, check_namespace, unknown_subresource, virtual_of
 from steersman_control.api.reads.problems import list_records
+from steersman_control.api.reads.proxies import check_proxies
 from steersman_control.api.reads.watches import WatchReader
 from steersman_control.api.selection import Selection
 from steersman_control.api.simulations import Settings, Simulations
@@ -153,6 +154,10 @@ class Handlers:
     async def survey_data(self, request: pb.SurveyDataRequest, caller: Caller) -> pb.SurveyDataResponse:
         """Ask the nodes for the data that a Compose project has outside the cluster."""
         return await guarded(survey_data(self.context, self._open_stream, request, caller))
+
+    async def check_proxies(self, request: pb.CheckProxiesRequest, caller: Caller) -> pb.CheckProxiesResponse:
+        """Ask the nodes whether their proxies serve a host of an Ingress."""
+        return await guarded(check_proxies(self.context, self._open_stream, request, caller))
 
     async def health(self, namespace: str, at: str, caller: Caller) -> dict[str, Any]:
         """Judge the objects that the caller may list, for the dashboard."""

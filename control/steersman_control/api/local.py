@@ -40,6 +40,7 @@ class LocalTransport:
             "Moment": handlers.moment,
             "Why": handlers.why,
             "SurveyData": handlers.survey_data,
+            "CheckProxies": handlers.check_proxies,
             "Changes": handlers.changes,
             "KeptLogs": handlers.kept_logs,
             "ReadKeptLog": handlers.read_kept_log,

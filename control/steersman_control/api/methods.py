@@ -115,6 +115,7 @@ ROWS: Final[Mapping[str, Mapping[str, Row]]] = {
         "KeptLogs": _objects("get"),
         "ReadKeptLog": _objects("get"),
         "SurveyData": Row(Check.OBJECTS, takes_seat=False),  # it waits for the nodes' disks
+        "CheckProxies": _objects("get"),
     },
     "steersman.v1.Scheduling": {
         "Offers": Row(Check.OBJECTS, Action("list"), takes_seat=False),

@@ -161,7 +161,13 @@ class EnvoyManager:
         ports: ProxyPorts | None = self._assignments.objects[ProxyPorts.KIND].get(PORTS)
         if ports is None and self.member() is not None:
             return ProxyPorts()
-        return replace(ports, ports=()) if ports is not None and self._node in ports.excluded else ports
+        return replace(ports, ports=()) if ports is not None and self.is_excluded else ports
+
+    @property
+    def is_excluded(self) -> bool:
+        """Whether this node must serve no Ingress or Gateway."""
+        ports: ProxyPorts | None = self._assignments.objects[ProxyPorts.KIND].get(PORTS)
+        return ports is not None and self._node in ports.excluded
 
     async def _serve(self) -> None:
         """Configure and supervise Envoy until it is no longer needed."""

@@ -20,6 +20,7 @@ from steersman_common.network.ipfamilies import families_of
 from steersman_common.network.serviceaddresses import is_proxied
 from steersman_common.nodes.inspections import (
     TOO_OLD,
+    CheckHttps,
     Connect,
     CountBackends,
     FindRoute,
@@ -113,7 +114,7 @@ class InspectionServer:
                     return msgspec.json.encode(await asyncio.to_thread(self._meter.node))
                 if isinstance(question, MeasurePaths):
                     return msgspec.json.encode(await self._measure_paths(question))
-                if isinstance(question, FindRoute | SendRequest):
+                if isinstance(question, FindRoute | SendRequest | CheckHttps):
                     return msgspec.json.encode(await self._inspect_proxy(question))
                 return msgspec.json.encode(await self._inspect_pod(question))
             except (OSError, NetworkError, BrokenExecutor) as error:
@@ -179,14 +180,13 @@ class InspectionServer:
         outcomes = await _in_network("", lambda: sockets.connect([(local.ip, port) for port in ports])) if ports else []
         return Sockets(listening, dict(zip(ports, outcomes, strict=True)))
 
-    async def _inspect_proxy(self, question: FindRoute | SendRequest) -> object:
-        for module in (
-            "steersman_node.inspection.proxy",
-            "steersman_node.inspection.requests",
-        ):  # reads many files the first time
-            await asyncio.to_thread(importlib.import_module, module)
-        from steersman_node.inspection import proxy, requests  # noqa: PLC0415 - imports Envoy's messages
+    async def _inspect_proxy(self, question: FindRoute | SendRequest | CheckHttps) -> object:
+        for module in ("https", "proxy", "requests"):  # reads many files the first time
+            await asyncio.to_thread(importlib.import_module, f"steersman_node.inspection.{module}")
+        from steersman_node.inspection import https, proxy, requests  # noqa: PLC0415 - imports Envoy's messages
 
+        if isinstance(question, CheckHttps):
+            return await https.delay(question, self._assignments, self._envoy)
         if isinstance(question, FindRoute):
             return await proxy.routing(question, self._assignments, self._envoy)
         routing = await proxy.routing(FindRoute(question.url, gateway=question.gateway), self._assignments, self._envoy)

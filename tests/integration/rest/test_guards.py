@@ -88,6 +88,7 @@ REQUESTS = {  # an empty request would be invalid
     "KeptLogs": pb.KeptLogsRequest(namespace="default"),
     "ReadKeptLog": pb.ReadKeptLogRequest(namespace="default", pod="a"),
     "SurveyData": pb.SurveyDataRequest(json=b'{"namespace":"default","project":"a"}'),
+    "CheckProxies": pb.CheckProxiesRequest(namespace="default", name="a", host="a.example"),
     "Schema": pb.SchemaRequest(type=SECRET["type"]),
     "Join": node_pb2.JoinRequest(node_name="new", token="abcdef.0123456789abcdef"),
     "PrepareJoin": node_pb2.PrepareJoinRequest(name="new", token="abcdef.0123456789abcdef"),

@@ -8,6 +8,8 @@ from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.document import Document
+from steersman.errors import ApiError
+from steersman.v1.objects_pb2 import CheckProxiesRequest
 from steersman_cli.compose.conversion import _ingresses
 from steersman_cli.compose.releases._removal import INGRESSES, VOLUMES, Remover
 from steersman_cli.compose.releases._states import POLL_S, Service
@@ -52,7 +54,7 @@ async def check(
 ) -> None:
     """Wait until the hosts of some services are served. Raises NotServedError.
 
-    With `certificate_s`, also wait that long for their certificates.
+    With `certificate_s`, also wait that long for their certificates, and for the nodes' proxies.
     """
     clock = asyncio.get_running_loop()
     deadline = clock.time() + (ADDRESS_S if certificate_s is None else certificate_s)
@@ -105,11 +107,11 @@ async def _delays(
     if not needs_certificate:
         return []
     if await or_none(client.get("secrets", _ingresses.secret_of(host), namespace)) is not None:
-        return []
+        return await _proxy_delays(client, ingress, why)
     latest = next((event for event in reversed(events) if event.get("reason", "").startswith("Certificate")), {})
     if latest.get("reason") == NO_CA:
         say(f"Warning: {url}: {latest['message']}")
-        return []
+        return await _proxy_delays(client, ingress, why)
     if latest.get("reason") == CERTIFICATE_FAILED:
         # Only the event knows whether the CA has tried to reach the host, so it has the advice.
         raise NotServedError(
@@ -117,3 +119,20 @@ async def _delays(
             f"The cluster serves {host} at {' and '.join(addresses)}, and tries again by itself: see `{why}`"
         )
     return [(f"{url} waits for its certificate", why)]
+
+
+async def _proxy_delays(client: AsyncClient, ingress: Document, why: str) -> list[tuple[str, str]]:
+    """A proxy gets a new host or certificate a moment after the cluster has stored it, and may have to start first."""
+    metadata = ingress["metadata"]
+    request = CheckProxiesRequest(
+        namespace=metadata["namespace"], name=metadata["name"], host=_ingresses.host_of(ingress)
+    )
+    try:
+        response = await client.transport.unary("Objects", "CheckProxies", request)
+    except ApiError as error:
+        if error.reason != "MethodNotAllowed":
+            raise
+        return []  # Serves 0.9.0: its members lack the call.
+    return [
+        (f"{url_of(ingress)} waits for node {node}: {delay}", why) for node, delay in sorted(response.delays.items())
+    ]

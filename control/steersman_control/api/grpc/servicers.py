@@ -73,6 +73,7 @@ class ObjectsServicer(_Servicer):
             KeptLogs=handlers.kept_logs,
             ReadKeptLog=handlers.read_kept_log,
             SurveyData=handlers.survey_data,
+            CheckProxies=handlers.check_proxies,
             Problems=handlers.problems,
             Trace=handlers.trace,
         )

@@ -1,0 +1,60 @@
+"""The call `CheckProxies`: asks every Ready node whether its proxy serves a TLS host of an Ingress."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+import msgspec
+
+from steersman._causes import NODE_SIMULATED, has_cause
+from steersman.errors import ApiError, bad_request
+from steersman.types import Node
+from steersman.types.ingress import Ingress
+from steersman.v1 import objects_pb2 as pb
+from steersman_common.cluster import versions
+from steersman_common.nodes.inspections import RESPONSE_TIMEOUT_S, TOO_OLD, CheckHttps
+from steersman_control.api.context import ApiContext
+from steersman_control.ca.identity import Caller
+from steersman_control.transport.duplex import OpenStream
+from steersman_control.transport.questions import Unchecked, ask_agent
+
+MAX_CONCURRENT: Final = 32  # nodes that one call asks at a time
+
+
+async def check_proxies(
+    context: ApiContext, open_stream: OpenStream | None, request: pb.CheckProxiesRequest, caller: Caller
+) -> pb.CheckProxiesResponse:
+    """Raises ApiError."""
+    namespace, name, host = request.namespace, request.name, request.host
+    context.require(caller, "get", context.registry.find(name="ingresses"), namespace, name)
+    ingress = Ingress.from_dict(context.find("Ingress", namespace, name) or {})
+    secret = next((entry.secret_name for entry in ingress.spec.tls if host in entry.hosts), None)
+    if secret is None:
+        raise bad_request(f"namespace {namespace} has no Ingress {name} with the TLS host {host}")
+    if open_stream is None:  # the cluster is a simulation
+        return pb.CheckProxiesResponse()
+    question = CheckHttps(host, f"{namespace}/{secret}" if context.find("Secret", namespace, secret) else "")
+    slots = asyncio.Semaphore(MAX_CONCURRENT)
+
+    async def ask(node: str) -> tuple[str, str]:
+        async with slots:
+            return node, await _delay(open_stream, node, question)
+
+    nodes = map(Node.from_dict, context.objects("Node", ""))
+    asked = [node.name for node in nodes if node.ready and versions.of_agent(node.status.node_info.kubelet_version)]
+    answers = await asyncio.gather(*map(ask, asked))
+    return pb.CheckProxiesResponse(delays={node: delay for node, delay in answers if delay})
+
+
+async def _delay(open_stream: OpenStream, node: str, question: CheckHttps) -> str:
+    try:
+        async with asyncio.timeout(RESPONSE_TIMEOUT_S):
+            reply = await ask_agent(open_stream, node, question)
+    except TimeoutError:
+        return "it did not answer in time"
+    except ApiError as error:
+        return "" if has_cause(error, NODE_SIMULATED) else error.message
+    if isinstance(reply, Unchecked):
+        return "" if reply.reason == TOO_OLD else reply.reason  # Serves 0.9.0: its agents do not know the question
+    return msgspec.json.decode(reply, type=str)
