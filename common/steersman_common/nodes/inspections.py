@@ -261,13 +261,13 @@ class Response(Struct, frozen=True):
 
 
 class CheckHttps(Struct, frozen=True, tag=True):
-    """Asks whether the node's proxy accepts TLS connections for a host, with the certificate in `secret` if that is set.
+    """Asks whether the node's proxy accepts TLS connections for a host, with the certificate of one of `secrets`, if any.
 
     The reply says what is missing. It is empty if nothing is, or if the node is excluded from serving Ingresses.
     """
 
     host: str
-    secret: str = ""
+    secrets: tuple[str, ...] = ()
 
 
 # --- Services ---

@@ -9,7 +9,7 @@ from typing import Final
 from steersman._causes import NODE_SIMULATED
 from steersman.clock import rfc3339_micro
 from steersman.document import Document
-from steersman.errors import ApiError, Cause, bad_request
+from steersman.errors import ApiError, Cause
 from steersman.types.core import Pod
 from steersman.v1.streams_pb2 import ExitStatus, LogsRequest, StreamFrame
 from steersman_common.kubelet.streams import RefusedError, log_instance, log_start, log_stream, no_previous_instance
@@ -81,7 +81,8 @@ def open_stream(context: ApiContext, kubelets: Kubelets, warn: Callable[[str, st
 async def open_for_why(connect: OpenStream, start: StreamFrame) -> Duplex:
     """Open a stream for `steer why`. Its checks are not the test's own requests, so refusing them is no warning."""
     if not start.HasField("logs"):
-        raise bad_request("it is simulated")  # completes a sentence of `steer why`
+        message = "it is simulated"  # completes a sentence of `steer why`
+        raise ApiError("BadRequest", message, causes=[Cause(NODE_SIMULATED, message)])
     return await connect(start)
 
 

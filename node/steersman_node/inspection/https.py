@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from collections.abc import Iterable
 
 from cryptography import x509
 
-from steersman_common.nodes.inspections import CONNECT_TIMEOUT_S, DEFAULT_PORTS, CheckHttps, Url
+from steersman.types import Secret
+from steersman.types.proxy import ProxyHost
+from steersman_common.nodes.inspections import CONNECT_TIMEOUT_S, DEFAULT_PORTS, CheckHttps, FindRoute, Url
 from steersman_common.transport import networkerrors
 from steersman_node.envoy.manager import EnvoyManager
 from steersman_node.envoy.secrets import pair_of
@@ -22,13 +25,12 @@ async def delay(question: CheckHttps, assignments: Assignments, envoy: EnvoyMana
         return ""
     url = Url("https", question.host, DEFAULT_PORTS["https"])
     port = next(iter(proxy.ports_for(url, "", envoy)), None)
-    if port is None:
+    if port is None or not any(host.name == url.host for host in assignments.objects[ProxyHost.KIND].values()):
         return "its proxy has not received the host"
-    problem, _ = await proxy.port_problem(port.number, envoy, name_programs=False)
-    if problem:
+    if problem := (await proxy.routing(FindRoute(url, gateway=""), assignments, envoy)).port_problem:
         return problem
-    secret = assignments.objects["Secret"].get(question.secret)
-    if question.secret and secret is None:
+    secrets = list(filter(None, map(assignments.secrets.get, question.secrets)))
+    if question.secrets and not secrets:
         return "its proxy has not received the certificate"
     if proxy.obstacle(port, url):
         return ""
@@ -36,10 +38,13 @@ async def delay(question: CheckHttps, assignments: Assignments, envoy: EnvoyMana
         presented = await _presented_certificate(url.host, port.number)
     except OSError as error:
         return f"its proxy accepts no TLS connection: {networkerrors.describe(error)}"
-    pair = await asyncio.to_thread(pair_of, secret)
-    if pair is not None and presented != x509.load_pem_x509_certificates(pair.chain)[0]:
-        return "its proxy presents another certificate"
+    if secrets and presented not in await asyncio.to_thread(_certificates, secrets):
+        return "its proxy does not present the certificate of the host's Secret"
     return ""
+
+
+def _certificates(secrets: Iterable[Secret]) -> list[x509.Certificate]:
+    return [x509.load_pem_x509_certificates(pair.chain)[0] for pair in filter(None, map(pair_of, secrets))]
 
 
 async def _presented_certificate(host: str, port: int) -> x509.Certificate:

@@ -43,7 +43,7 @@ async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyMan
         )
 
     port, route, _ = max(candidates, key=fit)
-    problem, taken = await port_problem(port.number, envoy, name_programs=question.name_programs)
+    problem, taken = await _port_problem(port.number, envoy, name_programs=question.name_programs)
     if hiding := hidden_by_host_port(port.number, assignments, name_pod=question.name_programs):
         problem, taken = hiding, True
     chain = _chain(port, url.host)
@@ -114,7 +114,7 @@ def hidden_by_host_port(number: int, assignments: Assignments, *, name_pod: bool
     return ""
 
 
-async def port_problem(number: int, envoy: EnvoyManager, *, name_programs: bool) -> tuple[str, bool]:
+async def _port_problem(number: int, envoy: EnvoyManager, *, name_programs: bool) -> tuple[str, bool]:
     """Why Envoy does not listen on a port, and whether that is because another program does."""
     if envoy.process.pid and OpenPort("TCP", number) in envoy.open_ports:
         return "", False

@@ -30,13 +30,13 @@ def serve(node, **changes):
     documents[PORTS] = replace(documents[PORTS], ports=ports, **changes)
 
 
-async def delay(node, secret="default/cert"):
-    return await https.delay(CheckHttps(HOST, secret), node.assignments, node.proxy)
+async def delay(node, secrets=("default/cert",)):
+    return await https.delay(CheckHttps(HOST, secrets), node.assignments, node.proxy)
 
 
-async def wait_for(node, expected, secret="default/cert"):
+async def wait_for(node, expected, secrets=("default/cert",)):
     async with asyncio.timeout(PATIENCE_S):
-        while not expected(await delay(node, secret)):
+        while not expected(await delay(node, secrets)):
             await asyncio.sleep(0.001)
 
 
@@ -50,8 +50,9 @@ async def test_the_first_visit_after_the_answer_gets_the_certificate(node, sessi
     node.service("web", await node.backend(echo))
     assert await delay(node) == "its proxy has not received the host"
     serve(node)
-    await wait_for(node, lambda text: not text, secret="")
+    await wait_for(node, lambda text: not text, secrets=())
     assert await delay(node) == "its proxy has not received the certificate"
+    assert "not received the host" in await https.delay(CheckHttps("b.example"), node.assignments, node.proxy)
     for _ in range(5):
         pair = self_signed(dt.datetime.now(dt.UTC))
         node.certificate("cert", pair)
@@ -61,10 +62,10 @@ async def test_the_first_visit_after_the_answer_gets_the_certificate(node, sessi
 
 async def test_a_certificate_that_only_the_agent_has_is_not_served(node):
     serve(node)
-    await wait_for(node, lambda text: not text, secret="")
+    await wait_for(node, lambda text: not text, secrets=())
     await node.stop()
     node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
-    assert await delay(node) == "its proxy presents another certificate"
+    assert await delay(node) == "its proxy does not present the certificate of the host's Secret"
 
 
 @pytest.mark.release

@@ -130,9 +130,9 @@ async def _proxy_delays(client: AsyncClient, ingress: Document, why: str) -> lis
     try:
         response = await client.transport.unary("Objects", "CheckProxies", request)
     except ApiError as error:
-        if error.reason != "MethodNotAllowed":
+        if error.reason not in ("NotFound", "MethodNotAllowed"):  # Serves 0.9.0: its members lack the call
             raise
-        return []  # Serves 0.9.0: its members lack the call.
+        return []
     return [
         (f"{url_of(ingress)} waits for node {node}: {delay}", why) for node, delay in sorted(response.delays.items())
     ]

@@ -27,14 +27,20 @@ async def check_proxies(
 ) -> pb.CheckProxiesResponse:
     """Raises ApiError."""
     namespace, name, host = request.namespace, request.name, request.host
+    if not namespace:
+        raise bad_request("the request must name a namespace")
     context.require(caller, "get", context.registry.find(name="ingresses"), namespace, name)
-    ingress = Ingress.from_dict(context.find("Ingress", namespace, name) or {})
-    secret = next((entry.secret_name for entry in ingress.spec.tls if host in entry.hosts), None)
-    if secret is None:
-        raise bad_request(f"namespace {namespace} has no Ingress {name} with the TLS host {host}")
+    ingresses = list(map(Ingress.from_dict, context.objects("Ingress", namespace)))
+    entries = [(ingress.name, entry) for ingress in ingresses for entry in ingress.spec.tls if host in entry.hosts]
+    if all(owner != name for owner, _ in entries):
+        raise ApiError("NotFound", f"namespace {namespace} has no Ingress {name} with the TLS host {host}")
     if open_stream is None:  # the cluster is a simulation
         return pb.CheckProxiesResponse()
-    question = CheckHttps(host, f"{namespace}/{secret}" if context.find("Secret", namespace, secret) else "")
+    # If several Ingresses have the host, the proxies present the certificate of only one.
+    secrets = sorted({entry.secret_name for _, entry in entries if entry.secret_name})
+    question = CheckHttps(
+        host, tuple(f"{namespace}/{secret}" for secret in secrets if context.find("Secret", namespace, secret))
+    )
     slots = asyncio.Semaphore(MAX_CONCURRENT)
 
     async def ask(node: str) -> tuple[str, str]:

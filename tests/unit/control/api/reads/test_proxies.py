@@ -11,6 +11,7 @@ from steersman.v1.streams_pb2 import ExitStatus, StreamFrame
 from steersman.version import VERSION
 from steersman_common.nodes.inspections import TOO_OLD, CheckHttps
 from steersman_control.api.handlers import Handlers
+from steersman_control.testcluster.streams import open_for_why
 from tests.unit.control.api.conftest import node
 from tests.unit.control.api.reads.readers import user_with
 
@@ -31,21 +32,27 @@ async def questions(api):
                 frames = [StreamFrame(stdout=answer), StreamFrame(exit=ExitStatus())]
             case "old":
                 frames = [StreamFrame(refused={"message": TOO_OLD})]
+            case "simulated":
+                return await open_for_why(None, start)
             case _:
                 raise unavailable("it is not connected")
         return AsyncMock(receive=AsyncMock(side_effect=frames))
 
     api.handlers = Handlers(api.context, open_stream=open_stream)
     api.client = api.client_of(api.admin)
-    for name in ("serving", "loading", "old", "silent", "lost"):
+    for name in ("serving", "loading", "old", "simulated", "silent", "lost"):
         status = {
             "nodeInfo": {"kubeletVersion": f"v1.37.0+steersman.{VERSION}"},
             "conditions": [{"type": "Ready", "status": "Unknown" if name == "lost" else "True"}],
         }
         await api.client.create(node(name) | {"status": status})
-    spec = {"tls": [{"hosts": [HOST], "secretName": "cert"}], "rules": [{"host": HOST}]}
-    await api.client.create(document("networking.k8s.io/v1", "Ingress", "shop") | {"spec": spec})
+    await api.client.create(ingress("shop", "cert"))
     return asked
+
+
+def ingress(name, secret):
+    spec = {"tls": [{"hosts": [HOST], "secretName": secret}], "rules": [{"host": HOST}]}
+    return document("networking.k8s.io/v1", "Ingress", name) | {"spec": spec}
 
 
 def document(version, kind, name):
@@ -65,7 +72,14 @@ async def test_a_ready_node_is_waited_for_until_it_answers(api, questions):
 async def test_the_certificate_is_asked_for_once_it_exists(api, questions):
     await api.client.create(document("v1", "Secret", "cert"))
     await check(api, api.admin)
-    assert set(questions) == {CheckHttps(HOST, "default/cert")}
+    assert set(questions) == {CheckHttps(HOST, ("default/cert",))}
+
+
+async def test_the_certificate_of_another_ingress_with_the_host_counts_too(api, questions):
+    for obj in (ingress("older", "other"), document("v1", "Secret", "cert"), document("v1", "Secret", "other")):
+        await api.client.create(obj)
+    await check(api, api.admin)
+    assert set(questions) == {CheckHttps(HOST, ("default/cert", "default/other"))}
 
 
 async def test_no_agent_is_asked_about_another_host_or_without_the_permission(api, questions):
