@@ -231,7 +231,7 @@ class Site:
 def another_release(target: Path, name: str = "next-release", *, broken: bool = False) -> str:
     """Write the same release under another name, as a new version would be; answers that name.
 
-    The member of a `broken` release exits when it starts.
+    The member of a `broken` release exits when it starts. It can be imported, or the installer would refuse it earlier.
     """
     with (
         tarfile.open(RELEASE) as source,
@@ -243,8 +243,8 @@ def another_release(target: Path, name: str = "next-release", *, broken: bool = 
             if entry.name == "./VERSION" and data is not None:
                 text = "\n".join([*data.read().decode().splitlines()[:2], name, ""]).encode()
                 entry.size, data = len(text), io.BytesIO(text)
-            if broken and entry.name.endswith("/steersman_control/member/member.py"):
-                text = b"raise SystemExit('this release is broken')\n"
+            if broken and entry.name.endswith("/steersman_control/member/member.py") and data is not None:
+                text = data.read() + b"import sys\nif 'run' in sys.argv: sys.exit('this release is broken')\n"
                 entry.size, data = len(text), io.BytesIO(text)
             out.addfile(entry, data)
     return name

@@ -199,7 +199,7 @@ def test_an_ingress_gets_a_certificate_and_envoy_and_policies_are_sandboxed(site
     steer(site, f"policy apply {give(site, first, 'reader.py', policy.encode())}")
     assert "Warning" not in steer(site, "create configmap harmless 2>&1")
     # Landlock answers EACCES. Without it, the seccomp filter would answer EPERM.
-    assert "Permission denied: '/etc/steersman/pki/ca.key'" in steer(site, "create configmap read 2>&1")
+    assert "Permission denied: '/etc/steersman/pki/ca.key'" in fails(site, first, "steer create configmap read")
     steer(site, "delete pythonpolicy reader")
 
 

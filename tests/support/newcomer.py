@@ -9,7 +9,7 @@ import shutil
 from collections.abc import Iterable
 from pathlib import Path
 
-from steersman_installer.packing import Platform
+from steersman_installer import hostfacts
 from tests.e2e.hosts.workstation import USER, Workstation
 from tests.e2e.monitored.programs import default_images
 from tests.installation.trial import copy_checkout
@@ -40,7 +40,7 @@ def arrive(station: Workstation, host_pythons: Iterable[str] = ()) -> Reader:
 
     The world's package index also has the wheels for hosts with the Python versions `host_pythons`.
     """
-    index = mirror.python_index(Platform.native().python, PACKAGES, hosts=host_pythons)
+    index = mirror.python_index(hostfacts.pythons()[0], PACKAGES, hosts=host_pythons)
     station.world.publish(names.PYTHON_INDEX, index)
     station.world.run("sh", "-c", "cat >/etc/pip.conf", input=mirror.CLIENT_FILES["etc/pip.conf"])
     station.world.run("sh", "-ec", HIDE_ENSUREPIP)
