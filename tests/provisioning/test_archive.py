@@ -17,7 +17,7 @@ from pathlib import Path, PurePosixPath
 import pytest
 import yaml
 
-from steersman_installer.packing import Platform
+from steersman_installer import hostfacts
 from steersman_lab import hosts
 from tests.e2e.hosts.workstation import USER, Workstation, workstation
 from tests.e2e.raised import eventually
@@ -210,6 +210,6 @@ def _programs_of(archive: Path) -> set[str]:
 
 def test_every_archive_has_exactly_the_tested_programs(cluster: Cluster) -> None:
     archives = list((cluster.reader.clone / RELEASE.parent.name).glob("*.tar.gz"))
-    assert len(archives) == len({Platform.native().python, *PYTHONS.values()})
+    assert len(archives) == len({hostfacts.pythons()[0], *PYTHONS.values()})
     for archive in archives:
         assert _programs_of(archive) == set(PROGRAMS), archive.name
