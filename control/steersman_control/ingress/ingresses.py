@@ -140,8 +140,7 @@ def translate(
         problem = f"the Ingress is ignored{consequence}: {problem}"
         return TranslatedIngress(closed, (), (), settings.canary, (problem,), closed_claims)
     routes = tuple(builder.routes(regex_hosts))
-    hosts = tuple(rule.host or ALL for rule in ingress.spec.rules) or (ALL,)
-    certificates = _certificates(ingress, hosts, builder.problems)
+    certificates = certificates_of(ingress, builder.problems)
     passthroughs: tuple[tuple[str, Backend], ...] = ()
     if settings.ssl_passthrough:
         first_backends = {route.rule.domain: route.rule.route.backends for route in reversed(routes)}
@@ -157,7 +156,7 @@ def translate(
         *(Claim(source, PASSTHROUGH, (HTTPS,), entry[0], entry) for entry in passthroughs),
     )
     problems = tuple(dict.fromkeys(builder.problems))
-    own_regex_hosts, plain = builder.regex_hosts, frozenset(hosts) - builder.regex_hosts
+    own_regex_hosts, plain = builder.regex_hosts, frozenset(_hosts(ingress)) - builder.regex_hosts
     return TranslatedIngress(
         routes,
         certificates,
@@ -173,7 +172,11 @@ def translate(
     )
 
 
-def _certificates(ingress: Ingress, hosts: Sequence[str], problems: list[str]) -> Certificates:
+def _hosts(ingress: Ingress) -> tuple[str, ...]:
+    return tuple(rule.host or ALL for rule in ingress.spec.rules) or (ALL,)
+
+
+def certificates_of(ingress: Ingress, problems: list[str]) -> Certificates:
     """Give each host the Secret of the tls entry that lists it.
 
     If an entry lists no hosts, the other hosts get all Secrets, and Envoy presents the one that has the requested name.
@@ -186,7 +189,7 @@ def _certificates(ingress: Ingress, hosts: Sequence[str], problems: list[str]) -
         for host in entry.hosts:
             by_host.setdefault(host, secrets)
     hostless = [entry for entry in ingress.spec.tls if not entry.hosts]
-    if hostless and (unlisted := [host for host in hosts if host not in by_host]):
+    if hostless and (unlisted := [host for host in _hosts(ingress) if host not in by_host]):
         secrets = tuple(candidates) if any(entry.secret_name for entry in hostless) else ()
         if len(secrets) > MAX_CANDIDATES:
             problems.append(

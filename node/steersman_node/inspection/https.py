@@ -32,13 +32,16 @@ async def delay(question: CheckHttps, assignments: Assignments, envoy: EnvoyMana
     secrets = list(filter(None, map(assignments.secrets.get, question.secrets)))
     if question.secrets and not secrets:
         return "its proxy has not received the certificate"
+    certificates = await asyncio.to_thread(_certificates, secrets)
+    if secrets and not certificates:
+        return "the host's Secret has no usable certificate and key"
     if proxy.obstacle(port, url):
         return ""
     try:
         presented = await _presented_certificate(url.host, port.number)
     except OSError as error:
         return f"its proxy accepts no TLS connection: {networkerrors.describe(error)}"
-    if secrets and presented not in await asyncio.to_thread(_certificates, secrets):
+    if certificates and presented not in certificates:
         return "its proxy does not present the certificate of the host's Secret"
     return ""
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from steersman.types.proxy import PORTS, ProxyPorts
 from steersman_common.nodes.inspections import CheckHttps
-from steersman_node.envoy.secrets import self_signed
+from steersman_node.envoy.secrets import Pair, self_signed
 from steersman_node.inspection import https
 from tests.integration.envoy.conftest import echo
 from tests.support.patience import PATIENCE_S
@@ -53,6 +53,8 @@ async def test_the_first_visit_after_the_answer_gets_the_certificate(node, sessi
     await wait_for(node, lambda text: not text, secrets=())
     assert await delay(node) == "its proxy has not received the certificate"
     assert "not received the host" in await https.delay(CheckHttps("b.example"), node.assignments, node.proxy)
+    node.certificate("cert", Pair(b"", b""))
+    assert "no usable certificate" in await delay(node)
     for _ in range(5):
         pair = self_signed(dt.datetime.now(dt.UTC))
         node.certificate("cert", pair)

@@ -130,9 +130,11 @@ async def _proxy_delays(client: AsyncClient, ingress: Document, why: str) -> lis
     try:
         response = await client.transport.unary("Objects", "CheckProxies", request)
     except ApiError as error:
-        if error.reason not in ("NotFound", "MethodNotAllowed"):  # Serves 0.9.0: its members lack the call
-            raise
-        return []
+        if error.reason == "NotFound":  # the next round no longer lists it
+            return [(f"{url_of(ingress)} has been deleted", why)]
+        if error.reason == "MethodNotAllowed":  # Serves 0.9.0: its members lack the call
+            return []
+        raise
     return [
         (f"{url_of(ingress)} waits for node {node}: {delay}", why) for node, delay in sorted(response.delays.items())
     ]

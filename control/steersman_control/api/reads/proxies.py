@@ -16,6 +16,7 @@ from steersman_common.cluster import versions
 from steersman_common.nodes.inspections import RESPONSE_TIMEOUT_S, TOO_OLD, CheckHttps
 from steersman_control.api.context import ApiContext
 from steersman_control.ca.identity import Caller
+from steersman_control.ingress.ingresses import certificates_of
 from steersman_control.transport.duplex import OpenStream
 from steersman_control.transport.questions import Unchecked, ask_agent
 
@@ -30,17 +31,19 @@ async def check_proxies(
     if not namespace:
         raise bad_request("the request must name a namespace")
     context.require(caller, "get", context.registry.find(name="ingresses"), namespace, name)
-    ingresses = list(map(Ingress.from_dict, context.objects("Ingress", namespace)))
-    entries = [(ingress.name, entry) for ingress in ingresses for entry in ingress.spec.tls if host in entry.hosts]
-    if all(owner != name for owner, _ in entries):
+    secrets = {
+        ingress.name: keys
+        for ingress in map(Ingress.from_dict, context.objects("Ingress", namespace))
+        for other_host, keys in certificates_of(ingress, problems=[])
+        if other_host == host
+    }
+    if name not in secrets:
         raise ApiError("NotFound", f"namespace {namespace} has no Ingress {name} with the TLS host {host}")
     if open_stream is None:  # the cluster is a simulation
         return pb.CheckProxiesResponse()
     # If several Ingresses have the host, the proxies present the certificate of only one.
-    secrets = sorted({entry.secret_name for _, entry in entries if entry.secret_name})
-    question = CheckHttps(
-        host, tuple(f"{namespace}/{secret}" for secret in secrets if context.find("Secret", namespace, secret))
-    )
+    candidates = sorted({key for keys in secrets.values() for key in keys})
+    question = CheckHttps(host, tuple(key for key in candidates if context.find("Secret", *key.split("/", 1))))
     slots = asyncio.Semaphore(MAX_CONCURRENT)
 
     async def ask(node: str) -> tuple[str, str]:

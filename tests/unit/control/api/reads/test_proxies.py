@@ -50,8 +50,8 @@ async def questions(api):
     return asked
 
 
-def ingress(name, secret):
-    spec = {"tls": [{"hosts": [HOST], "secretName": secret}], "rules": [{"host": HOST}]}
+def ingress(name, secret, hosts=(HOST,)):
+    spec = {"tls": [{"hosts": list(hosts), "secretName": secret}], "rules": [{"host": HOST}]}
     return document("networking.k8s.io/v1", "Ingress", name) | {"spec": spec}
 
 
@@ -75,8 +75,9 @@ async def test_the_certificate_is_asked_for_once_it_exists(api, questions):
     assert set(questions) == {CheckHttps(HOST, ("default/cert",))}
 
 
-async def test_the_certificate_of_another_ingress_with_the_host_counts_too(api, questions):
-    for obj in (ingress("older", "other"), document("v1", "Secret", "cert"), document("v1", "Secret", "other")):
+@pytest.mark.parametrize("hosts", [(HOST,), ()])
+async def test_the_certificate_of_another_ingress_with_the_host_counts_too(api, questions, hosts):
+    for obj in (ingress("older", "other", hosts), document("v1", "Secret", "cert"), document("v1", "Secret", "other")):
         await api.client.create(obj)
     await check(api, api.admin)
     assert set(questions) == {CheckHttps(HOST, ("default/cert", "default/other"))}
