@@ -26,7 +26,6 @@ from steersman_control.api.reads.guard import guarded, guarded_stream
 from steersman_control.api.reads.hostdata import survey_data
 from steersman_control.api.reads.objects import ObjectReader, check_namespace, unknown_subresource, virtual_of
 from steersman_control.api.reads.problems import list_records
-from steersman_control.api.reads.proxies import check_proxies
 from steersman_control.api.reads.watches import WatchReader
 from steersman_control.api.selection import Selection
 from steersman_control.api.simulations import Settings, Simulations
@@ -157,6 +156,9 @@ class Handlers:
 
     async def check_proxies(self, request: pb.CheckProxiesRequest, caller: Caller) -> pb.CheckProxiesResponse:
         """Ask the nodes whether their proxies serve a host of an Ingress."""
+        await features.load(f"{__package__}.reads.proxies")
+        from steersman_control.api.reads.proxies import check_proxies  # noqa: PLC0415 - loaded above
+
         return await guarded(check_proxies(self.context, self._open_stream, request, caller))
 
     async def health(self, namespace: str, at: str, caller: Caller) -> dict[str, Any]:
