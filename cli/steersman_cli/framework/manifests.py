@@ -123,10 +123,10 @@ def _fetched(url: str) -> str:
     from urllib.error import HTTPError  # noqa: PLC0415
     from urllib.request import urlopen  # noqa: PLC0415
 
-    from steersman_common.transport import networkerrors  # noqa: PLC0415
+    from steersman_common.transport import networkerrors, tls  # noqa: PLC0415
 
     try:
-        with urlopen(url, timeout=URL_TIMEOUT_S) as answer:  # noqa: S310 - the caller passes only http and https
+        with urlopen(url, timeout=URL_TIMEOUT_S, context=tls.client_context()) as answer:  # noqa: S310 - the caller passes only http and https
             return _decoded(url, answer.read(SIZE_LIMIT + 1))
     except HTTPError as error:
         raise click.ClickException(

@@ -10,6 +10,12 @@ from pathlib import Path
 from steersman._cabundles import SYSTEM_BUNDLES
 
 
+def system_bundle() -> Path | None:
+    """Return the file with the CA certificates that this host trusts."""
+    paths = filter(None, (os.environ.get("SSL_CERT_FILE"), *SYSTEM_BUNDLES))
+    return next((path for path in map(Path, paths) if path.is_file()), None)
+
+
 def client_context(ca_pem: str | None = None) -> ssl.SSLContext:
     """Return a context that trusts each certificate in `ca_pem`. Raises ssl.SSLError.
 
@@ -20,7 +26,7 @@ def client_context(ca_pem: str | None = None) -> ssl.SSLContext:
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if not ca_pem and not os.environ.get("SSL_CERT_FILE"):
-        bundle = next((path for path in map(Path, SYSTEM_BUNDLES) if path.is_file()), None)
+        bundle = system_bundle()
         default = ssl.get_default_verify_paths().cafile
         if bundle is not None and not (default and bundle.samefile(default)):
             with suppress(OSError):

@@ -10,11 +10,9 @@ import base64
 import binascii
 import datetime as dt
 import hashlib
-import os
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 from cryptography import x509
@@ -23,9 +21,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import NameOID
 
-from steersman._cabundles import SYSTEM_BUNDLES
 from steersman.types import ConfigMap, Secret
 from steersman.types.proxy import BackendTLS, ClientValidation
+from steersman_common.transport.tls import system_bundle
 from steersman_node.envoy.api import core_pb2, tls_pb2
 from steersman_node.envoy.clusters import expected_names
 
@@ -122,9 +120,9 @@ def client_authorities(
 
 def _system_bundle() -> bytes:
     """Return the CA certificates that this host trusts; empty if it has none."""
-    for path in filter(None, (os.environ.get("SSL_CERT_FILE"), *SYSTEM_BUNDLES)):
-        with suppress(OSError):
-            return Path(path).read_bytes().strip()
+    with suppress(OSError):
+        if bundle := system_bundle():
+            return bundle.read_bytes().strip()
     return b""
 
 

@@ -160,10 +160,22 @@ async def test_a_rate_limit_carries_the_time_that_the_ca_asks_for(pki, header, s
 
 
 @pytest.mark.parametrize(
-    ("trusted", "outcome"), [("ca_certificate", "over TLS"), ("certificate", "over TLS"), ("", "(?i)certificate")]
+    ("trusted", "outcome"),
+    [
+        ("ca_certificate", "over TLS"),
+        ("certificate", "over TLS"),
+        ("by the system", "over TLS"),
+        ("", "(?i)certificate"),
+    ],
 )
-async def test_the_ca_is_verified_alike_in_every_python(pki, trusted, outcome):
-    """With urllib3's own settings, a certificate that is not a root is trusted only since Python 3.13."""
+async def test_the_ca_is_verified_alike_in_every_python(pki, trusted, outcome, monkeypatch):
+    """With urllib3's own settings, a certificate that is not a root is trusted only since Python 3.13.
+
+    Pythons from conda and uv have their own list of CAs.
+    """
+    if trusted == "by the system":
+        monkeypatch.delenv("SSL_CERT_FILE", raising=False)
+        monkeypatch.setattr("steersman_common.transport.tls.SYSTEM_BUNDLES", (str(pki.ca_certificate),))
 
     async def refuse(_request):
         problem = {"type": "urn:ietf:params:acme:error:malformed", "detail": "over TLS"}

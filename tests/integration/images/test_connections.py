@@ -4,8 +4,10 @@ import shutil
 import socket
 import threading
 
+import click
 import pytest
 
+from steersman_cli.framework.manifests import read_manifests
 from steersman_common.images import dialing
 from steersman_common.images.client import Client
 from steersman_common.images.errors import Cause, RegistryError
@@ -63,6 +65,8 @@ def test_the_systems_bundle_is_trusted_whatever_python_was_built_with(secure, ce
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     monkeypatch.setattr("steersman_common.transport.tls.SYSTEM_BUNDLES", ("/absent", str(certificates.ca)))
     assert pull(named(secure))
+    with pytest.raises(click.ClickException, match="server reported 404"):
+        read_manifests([f"{secure.url}/v2/app/manifests/absent"])
 
 
 def test_a_certificate_for_another_name_is_refused(secure, certificates):

@@ -19,6 +19,7 @@ from pathlib import Path
 from steersman_cli.images.ignore import Patterns
 from steersman_common.images.expansion import CheckRoom, unlimited
 from steersman_common.transport import networkerrors
+from steersman_common.transport.tls import client_context
 
 DOWNLOAD_TIMEOUT_S = 60  # timeout of each read, not of the whole download
 
@@ -138,7 +139,10 @@ def download(url: str, checksum: str, file: Path) -> None:
         raise ValueError("--checksum needs a digest such as sha256:HEX, and one HTTP or HTTPS source")
     _make_directory(file.parent)
     try:
-        with urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT_S) as response, file.open("wb") as content:  # noqa: S310
+        with (
+            urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT_S, context=client_context()) as response,  # noqa: S310
+            file.open("wb") as content,
+        ):
             shutil.copyfileobj(response, content)
             modified = response.headers["Last-Modified"]
     except OSError as error:

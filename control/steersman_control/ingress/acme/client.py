@@ -26,6 +26,7 @@ from requests.adapters import HTTPAdapter
 from steersman.clock import Clock
 from steersman.version import VERSION
 from steersman_common.transport import networkerrors
+from steersman_common.transport.tls import system_bundle
 from steersman_control.ingress.acme.orders import Challenge, HostsFailedError, OrderError, new_key
 from steersman_control.ingress.acme.settings import AcmeSettings
 
@@ -82,7 +83,7 @@ class Account:
         self._settings = settings
         self._clock = clock
         self._key = JWKEC(key=serialization.load_pem_private_key(key_pem, None))
-        trusted: Any = str(settings.ca_file or ssl.get_default_verify_paths().cafile or "") or True
+        trusted: Any = str(settings.ca_file or system_bundle() or "") or True
         self._network = _Network(
             self._key,
             alg=ES256,
