@@ -126,7 +126,7 @@ def _fetched(url: str) -> str:
     from steersman_common.transport import networkerrors, tls  # noqa: PLC0415
 
     try:
-        with urlopen(url, timeout=URL_TIMEOUT_S, context=tls.client_context()) as answer:  # noqa: S310 - the caller passes only http and https
+        with urlopen(url, timeout=URL_TIMEOUT_S, context=tls.download_context()) as answer:  # noqa: S310 - the caller passes only http and https
             return _decoded(url, answer.read(SIZE_LIMIT + 1))
     except HTTPError as error:
         raise click.ClickException(

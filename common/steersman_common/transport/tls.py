@@ -13,7 +13,7 @@ from steersman._cabundles import SYSTEM_BUNDLES
 def system_bundle() -> Path | None:
     """Return the file with the CA certificates that this host trusts."""
     paths = filter(None, (os.environ.get("SSL_CERT_FILE"), *SYSTEM_BUNDLES))
-    return next((path for path in map(Path, paths) if path.is_file()), None)
+    return next((Path(path) for path in paths if os.access(path, os.R_OK) and Path(path).is_file()), None)
 
 
 def client_context(ca_pem: str | None = None) -> ssl.SSLContext:
@@ -31,4 +31,11 @@ def client_context(ca_pem: str | None = None) -> ssl.SSLContext:
         if bundle is not None and not (default and bundle.samefile(default)):
             with suppress(OSError):
                 context.load_verify_locations(bundle)
+    return context
+
+
+def download_context() -> ssl.SSLContext:
+    """Return the context for `urlopen`, which announces its protocol only in a context of its own."""
+    context = client_context()
+    context.set_alpn_protocols(["http/1.1"])
     return context

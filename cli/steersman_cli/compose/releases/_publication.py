@@ -130,8 +130,8 @@ async def _proxy_delays(client: AsyncClient, ingress: Document, why: str) -> lis
     try:
         response = await client.transport.unary("Objects", "CheckProxies", request)
     except ApiError as error:
-        if error.reason == "NotFound":  # the next round no longer lists it
-            return [(f"{url_of(ingress)} has been deleted", why)]
+        if error.reason == "NotFound":  # if it has just been deleted, the next round no longer lists it
+            return [(error.message, why)]
         if error.reason == "MethodNotAllowed":  # Serves 0.9.0: its members lack the call
             return []
         raise

@@ -19,7 +19,7 @@ from pathlib import Path
 from steersman_cli.images.ignore import Patterns
 from steersman_common.images.expansion import CheckRoom, unlimited
 from steersman_common.transport import networkerrors
-from steersman_common.transport.tls import client_context
+from steersman_common.transport.tls import download_context
 
 DOWNLOAD_TIMEOUT_S = 60  # timeout of each read, not of the whole download
 
@@ -140,7 +140,7 @@ def download(url: str, checksum: str, file: Path) -> None:
     _make_directory(file.parent)
     try:
         with (
-            urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT_S, context=client_context()) as response,  # noqa: S310
+            urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT_S, context=download_context()) as response,  # noqa: S310
             file.open("wb") as content,
         ):
             shutil.copyfileobj(response, content)

@@ -42,8 +42,8 @@ async def check_proxies(
     if open_stream is None:  # the cluster is a simulation
         return pb.CheckProxiesResponse()
     # If several Ingresses have the host, the proxies present the certificate of only one.
-    candidates = sorted({key for keys in secrets.values() for key in keys})
-    question = CheckHttps(host, tuple(key for key in candidates if context.find("Secret", *key.split("/", 1))))
+    existing = {key for keys in secrets.values() for key in keys if context.find("Secret", *key.split("/", 1))}
+    question = CheckHttps(host, tuple(sorted(existing)) if existing.intersection(secrets[name]) else ())
     slots = asyncio.Semaphore(MAX_CONCURRENT)
 
     async def ask(node: str) -> tuple[str, str]:

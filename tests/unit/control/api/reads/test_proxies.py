@@ -77,8 +77,12 @@ async def test_the_certificate_is_asked_for_once_it_exists(api, questions):
 
 @pytest.mark.parametrize("hosts", [(HOST,), ()])
 async def test_the_certificate_of_another_ingress_with_the_host_counts_too(api, questions, hosts):
-    for obj in (ingress("older", "other", hosts), document("v1", "Secret", "cert"), document("v1", "Secret", "other")):
+    for obj in (ingress("older", "other", hosts), document("v1", "Secret", "other")):
         await api.client.create(obj)
+    await check(api, api.admin)
+    assert set(questions) == {CheckHttps(HOST)}, "without a Secret of its own, any certificate will do"
+    questions.clear()
+    await api.client.create(document("v1", "Secret", "cert"))
     await check(api, api.admin)
     assert set(questions) == {CheckHttps(HOST, ("default/cert", "default/other"))}
 
