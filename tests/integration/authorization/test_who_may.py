@@ -288,4 +288,4 @@ def test_a_policy_that_fails_is_not_applied_even_if_the_test_write_is_refused(pl
     (tmp_path / "broken.py").write_text(source)
     result = plane.steer("admin", "policy", "apply", str(tmp_path / "broken.py"), "--dry-run")
     assert result.returncode == 1
-    assert "divide fails on services: ZeroDivisionError" in result.stderr
+    assert "fails on services: policy 'broken' (divide) failed: ZeroDivisionError" in result.stderr

@@ -63,7 +63,9 @@ def interrupted(call, step):
     """Raise KeyboardInterrupt at one of the points where Python handles signals. Return False if the call ends first."""
     steps = itertools.count()
 
-    def profile(_frame, event, _argument):
+    def profile(_frame, event, function):
+        if event == "c_return" and function.__name__ == "__enter__":
+            return  # Python 3.15 reports this call, but handles no signal until the `with` block has begun
         if event in ("call", "c_return") and next(steps) == step:
             raise KeyboardInterrupt
 

@@ -87,7 +87,7 @@ def test_a_deletion_is_undone_from_the_overview(shop: Shop, page: Page) -> None:
     shop.steer(DEPLOY, "delete deployment/web")
     go(page, "?namespace=shop")
     page.get_by_role("link", name="removed Deployment web").click()
-    button(page.locator(".history > li", has_text="deleted it"), "Undo").click()
+    button(page.locator(".history > li", has_text="deleted it").first, "Undo").click()  # the latest one
     button(page, "Undo change").click()
     page.get_by_text("The change was undone.").wait_for()
     button(page, "Close").click()
