@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import ssl
 from collections.abc import Iterable
 
 from cryptography import x509
 
+from steersman._trust import unverified_context
 from steersman.types import Secret
 from steersman.types.proxy import ProxyHost
-from steersman_common.nodes.inspections import CONNECT_TIMEOUT_S, DEFAULT_PORTS, CheckHttps, FindRoute, Url
+from steersman_common.nodes.inspections import CONNECT_TIMEOUT_S, DEFAULT_PORTS, CheckHttps, Url
 from steersman_common.transport import networkerrors
 from steersman_node.envoy.manager import EnvoyManager
 from steersman_node.envoy.secrets import pair_of
@@ -27,7 +27,8 @@ async def delay(question: CheckHttps, assignments: Assignments, envoy: EnvoyMana
     port = next(iter(proxy.ports_for(url, "", envoy)), None)
     if port is None or not any(host.name == url.host for host in assignments.objects[ProxyHost.KIND].values()):
         return "its proxy has not received the host"
-    if problem := (await proxy.routing(FindRoute(url, gateway=""), assignments, envoy)).port_problem:
+    problem, _ = await proxy.port_problem(port.number, assignments, envoy, name_programs=False)
+    if problem:
         return problem
     secrets = list(filter(None, map(assignments.secrets.get, question.secrets)))
     if question.secrets and not secrets:
@@ -35,8 +36,6 @@ async def delay(question: CheckHttps, assignments: Assignments, envoy: EnvoyMana
     certificates = await asyncio.to_thread(_certificates, secrets)
     if secrets and not certificates:
         return "the host's Secret has no usable certificate and key"
-    if proxy.obstacle(port, url):
-        return ""
     try:
         presented = await _presented_certificate(url.host, port.number)
     except OSError as error:
@@ -52,10 +51,8 @@ def _certificates(secrets: Iterable[Secret]) -> list[x509.Certificate]:
 
 async def _presented_certificate(host: str, port: int) -> x509.Certificate:
     """Raises OSError."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the caller compares it with the Secret's
     async with asyncio.timeout(CONNECT_TIMEOUT_S):
-        _, writer = await asyncio.open_connection(PROXY_ADDRESS, port, ssl=context, server_hostname=host)
+        _, writer = await asyncio.open_connection(PROXY_ADDRESS, port, ssl=unverified_context(), server_hostname=host)
     try:
         return x509.load_der_x509_certificate(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
     finally:

@@ -43,9 +43,7 @@ async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyMan
         )
 
     port, route, _ = max(candidates, key=fit)
-    problem, taken = await _port_problem(port.number, envoy, name_programs=question.name_programs)
-    if hiding := hidden_by_host_port(port.number, assignments, name_pod=question.name_programs):
-        problem, taken = hiding, True
+    problem, taken = await port_problem(port.number, assignments, envoy, name_programs=question.name_programs)
     chain = _chain(port, url.host)
     if chain is None:
         return Routing(has_port=True, port_problem=problem, port_taken=taken, tls=True)
@@ -114,8 +112,12 @@ def hidden_by_host_port(number: int, assignments: Assignments, *, name_pod: bool
     return ""
 
 
-async def _port_problem(number: int, envoy: EnvoyManager, *, name_programs: bool) -> tuple[str, bool]:
-    """Why Envoy does not listen on a port, and whether that is because another program does."""
+async def port_problem(
+    number: int, assignments: Assignments, envoy: EnvoyManager, *, name_programs: bool
+) -> tuple[str, bool]:
+    """Why a port's connections do not reach Envoy, and whether that is because another program gets them."""
+    if hiding := hidden_by_host_port(number, assignments, name_pod=name_programs):
+        return hiding, True
     if envoy.process.pid and OpenPort("TCP", number) in envoy.open_ports:
         return "", False
     holder = ports.holder(await asyncio.to_thread(ports.read, [number]), ports.Port("", number, ""))

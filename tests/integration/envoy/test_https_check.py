@@ -10,7 +10,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from msgspec.structs import replace
 
-from steersman.types.proxy import PORTS, ProxyPorts
+from steersman.types.proxy import PORTS, ClientSettings, ClientValidation, ProxyPorts
 from steersman_common.nodes.inspections import CheckHttps
 from steersman_node.envoy.secrets import Pair, self_signed
 from steersman_node.inspection import https
@@ -22,12 +22,12 @@ HOST = "a.example"
 TLS = f"tls: [{{hosts: [{HOST}], secretName: cert}}]\n" + rule("/", host=HOST)
 
 
-def serve(node, **changes):
+def serve(node, change=replace, **changes):
     """Envoy listens on a free port, which stands for 443."""
     node.serve(ingress(TLS))
     documents = node.assignments.objects[ProxyPorts.KIND]
     ports = tuple(replace(port, gateway_port=443) for port in documents[PORTS].ports if port.number == node.ports[443])
-    documents[PORTS] = replace(documents[PORTS], ports=ports, **changes)
+    documents[PORTS] = replace(documents[PORTS], ports=tuple(map(change, ports)), **changes)
 
 
 async def delay(node, secrets=("default/cert",)):
@@ -62,9 +62,19 @@ async def test_the_first_visit_after_the_answer_gets_the_certificate(node, sessi
         assert await visit(node, session, pair) == 200
 
 
-async def test_a_certificate_that_only_the_agent_has_is_not_served(node):
-    serve(node)
-    await wait_for(node, lambda text: not text, secrets=())
+def behind_a_load_balancer(port):
+    return replace(port, clients=ClientSettings(proxy_protocol=True, trusted=("192.0.2.0/24",)))
+
+
+def with_client_certificates(port):
+    return replace(port, chains=tuple(replace(chain, client_validation=ClientValidation(())) for chain in port.chains))
+
+
+@pytest.mark.parametrize("change", [replace, behind_a_load_balancer, with_client_certificates])
+async def test_a_certificate_that_only_the_agent_has_is_not_served(node, change):
+    node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
+    serve(node, change)
+    await wait_for(node, lambda text: not text)
     await node.stop()
     node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
     assert await delay(node) == "its proxy does not present the certificate of the host's Secret"
