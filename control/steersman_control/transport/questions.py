@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 import msgspec
 
+from steersman._causes import NODE_SIMULATED, has_cause
 from steersman.answers import Finding
+from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import InspectStart, PageStart, StreamFrame
 from steersman_common.nodes import inspections
 from steersman_control.transport.duplex import Duplex, OpenStream
+
+MAX_CONCURRENT: Final = 32  # nodes that one call asks at a time
 
 
 class ListVolumes(NamedTuple):
@@ -30,9 +35,21 @@ class Unchecked:
     reason: str
 
     is_timeout: bool = False
+    is_simulated: bool = False  # the node belongs to a test cluster
 
     def finding(self, step: str) -> Finding:
         return Finding(text=f"{step}: not checked, because {self.reason}")
+
+
+async def ask_in_time(open_stream: OpenStream, node: str, question: Question, timeout_s: float) -> bytes | Unchecked:
+    """Return an agent's reply, or why there is none."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            return await ask_agent(open_stream, node, question)
+    except TimeoutError:
+        return Unchecked("it did not answer in time", is_timeout=True)
+    except ApiError as error:
+        return Unchecked(error.message, is_simulated=has_cause(error, NODE_SIMULATED))
 
 
 async def ask_agent(open_stream: OpenStream, node: str, question: Question) -> bytes | Unchecked:

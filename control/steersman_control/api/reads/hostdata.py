@@ -12,8 +12,7 @@ from typing import Final
 
 import msgspec
 
-from steersman._causes import NODE_SIMULATED, has_cause
-from steersman.errors import ApiError, bad_request
+from steersman.errors import bad_request
 from steersman.types import Node
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.cluster import versions
@@ -24,9 +23,8 @@ from steersman_control.api.authorization import Access, require
 from steersman_control.api.context import ApiContext
 from steersman_control.ca.identity import Caller
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import Unchecked, ask_agent
+from steersman_control.transport.questions import MAX_CONCURRENT, Unchecked, ask_in_time
 
-MAX_CONCURRENT: Final = 32  # nodes that one survey asks at a time
 MAX_NAMES: Final = 1_000  # of volumes, directories and services in one survey
 NODE_TIMEOUT_S: Final = hostdata.SURVEY_TIMEOUT_S - 10
 
@@ -96,17 +94,11 @@ async def _ask(open_stream: OpenStream, node: Node, question: SurveyData) -> Nod
     version = versions.of_agent(node.status.node_info.kubelet_version)
     if not version or not (question.volumes or question.directories or question.new_services):
         return NodeFacts()  # a Node without a version has no agent of ours
-    try:
-        async with asyncio.timeout(NODE_TIMEOUT_S):
-            reply = await ask_agent(open_stream, node.name, question)
-    except TimeoutError:
-        reply = Unchecked("it did not answer in time")
-    except ApiError as error:
-        if has_cause(error, NODE_SIMULATED):
-            return NodeFacts()
-        reply = Unchecked(error.message)
+    reply = await ask_in_time(open_stream, node.name, question, NODE_TIMEOUT_S)
     if not isinstance(reply, Unchecked):
         return msgspec.json.decode(reply, type=NodeFacts)
+    if reply.is_simulated:
+        return NodeFacts()
     if reply.reason == TOO_OLD or version <= (0, 9, 0):  # Serves 0.9.0: its agents say nothing about Docker
         return Silence(reply.reason, is_old=reply.reason == TOO_OLD)
     last_report = DockerData.reported_by(node) or DockerData()

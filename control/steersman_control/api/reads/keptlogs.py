@@ -36,7 +36,7 @@ from steersman_control.api.reads import logtails
 from steersman_control.ca.identity import Caller
 from steersman_control.insight.why.cluster.view import KeptLogs
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import Unchecked, ask_agent
+from steersman_control.transport.questions import Unchecked, ask_in_time
 
 SEARCH_TIMEOUT_S: Final = 20.0  # for all nodes, within a client's default timeout
 NODE_TIMEOUT_S: Final = 8.0  # longer than a member waits for a node that is reconnecting
@@ -132,15 +132,11 @@ class KeptLogReader:
     async def _ask(self, node: str, question: ListKeptLogs | ReadKeptLog, deadline: float) -> bytes | Unchecked:
         if self._open_stream is None:
             return Unchecked("nodes cannot be reached from here")
-        try:
-            async with asyncio.timeout_at(min(deadline, asyncio.get_running_loop().time() + NODE_TIMEOUT_S)):
-                return await ask_agent(self._open_stream, node, question)
-        except TimeoutError:
-            return Unchecked("it did not answer in time", is_timeout=True)
-        except ApiError as error:
-            if error.reason == "BadRequest" and isinstance(question, ListKeptLogs):  # a test cluster's simulated node
-                return msgspec.json.encode(KeptPods())
-            return Unchecked(error.message)
+        timeout_s = min(deadline - asyncio.get_running_loop().time(), NODE_TIMEOUT_S)
+        reply = await ask_in_time(self._open_stream, node, question, timeout_s)
+        if isinstance(reply, Unchecked) and reply.is_simulated and isinstance(question, ListKeptLogs):
+            return msgspec.json.encode(KeptPods())
+        return reply
 
 
 class KeptLogsForWhy(KeptLogs):

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Final
 
 import msgspec
 
-from steersman._causes import NODE_SIMULATED, has_cause
 from steersman.errors import ApiError, bad_request
 from steersman.types import Node
 from steersman.types.ingress import Ingress
@@ -18,9 +16,7 @@ from steersman_control.api.context import ApiContext
 from steersman_control.ca.identity import Caller
 from steersman_control.ingress.ingresses import certificates_of
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import Unchecked, ask_agent
-
-MAX_CONCURRENT: Final = 32  # nodes that one call asks at a time
+from steersman_control.transport.questions import MAX_CONCURRENT, Unchecked, ask_in_time
 
 
 async def check_proxies(
@@ -57,13 +53,8 @@ async def check_proxies(
 
 
 async def _delay(open_stream: OpenStream, node: str, question: CheckHttps) -> str:
-    try:
-        async with asyncio.timeout(RESPONSE_TIMEOUT_S):
-            reply = await ask_agent(open_stream, node, question)
-    except TimeoutError:
-        return "it did not answer in time"
-    except ApiError as error:
-        return "" if has_cause(error, NODE_SIMULATED) else error.message
-    if isinstance(reply, Unchecked):
-        return "" if reply.reason == TOO_OLD else reply.reason  # Serves 0.9.0: its agents do not know the question
-    return msgspec.json.decode(reply, type=str)
+    reply = await ask_in_time(open_stream, node, question, RESPONSE_TIMEOUT_S)
+    if not isinstance(reply, Unchecked):
+        return msgspec.json.decode(reply, type=str)
+    is_old = reply.reason == TOO_OLD  # Serves 0.9.0: its agents do not know the question
+    return "" if is_old or reply.is_simulated else reply.reason
