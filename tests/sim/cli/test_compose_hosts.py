@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from steersman.v1.objects_pb2 import CheckProxiesResponse
 from steersman_cli.compose.conversion import _ingresses
 from steersman_cli.compose.releases import _publication
 from steersman_cli.compose.releases._waiting import StartError
@@ -71,6 +72,33 @@ async def test_a_restriction_is_lifted_only_by_success_and_a_rollback_restores_i
     assert await access(releases) == ((), None)
     await releases.roll_back()
     assert await access(releases) == ((OFFICE,), "ann")
+
+
+@simulated
+async def test_waiting_for_a_host_lasts_until_every_node_serves_it(world):
+    releases, slow = shop(world), "slow.example.com"
+    client, clock = releases.client, asyncio.get_running_loop()
+    await releases.up(web=plain(1, **{"x-ports": [f"{HOST}:8000", f"{slow}:8000"]}))
+    for ingress in await client.list("ingresses", "p"):
+        status = {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}
+        await client.update(ingress | {"status": status}, subresource="status")
+        metadata = {"name": _ingresses.secret_of(_ingresses.host_of(ingress)), "namespace": "p"}
+        await client.create({"apiVersion": "v1", "kind": "Secret", "metadata": metadata})
+    unary, asked, loaded_at = client.transport.unary, [], clock.time() + 30
+
+    async def with_a_slow_node(service, method, request, **options):
+        if method != "CheckProxies":
+            return await unary(service, method, request, **options)
+        asked.append(request.host)
+        is_loading = request.host == slow and clock.time() < loaded_at
+        return CheckProxiesResponse(delays={"node-2": "it is loading"} if is_loading else {})
+
+    client.transport.unary = with_a_slow_node
+    with pytest.raises(_publication.NotServedError, match=f"https://{slow} waits for node node-2: it is loading"):
+        await _publication.check(client, releases.remover, ["web"], releases.said.append, certificate_s=10)
+    assert asked.count(HOST) == 1
+    await _publication.check(client, releases.remover, ["web"], releases.said.append, certificate_s=60)
+    assert clock.time() >= loaded_at
 
 
 @simulated

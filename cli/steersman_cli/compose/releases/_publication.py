@@ -59,6 +59,7 @@ async def check(
     clock = asyncio.get_running_loop()
     deadline = clock.time() + (ADDRESS_S if certificate_s is None else certificate_s)
     said: set[str] = set()
+    served: set[str] = set()  # the UIDs of Ingresses
 
     def say_once(text: str) -> None:
         if text not in said:
@@ -68,11 +69,16 @@ async def check(
     while True:
         failures, delays = [], []
         for ingress in await remover.objects(INGRESSES):
-            if any(service in services for service, _ in _ingresses.routes(ingress)):
-                try:
-                    delays += await _delays(client, ingress, say_once, needs_certificate=certificate_s is not None)
-                except NotServedError as error:
-                    failures.append(str(error))
+            uid = ingress["metadata"]["uid"]
+            if uid in served or not any(service in services for service, _ in _ingresses.routes(ingress)):
+                continue
+            try:
+                if waits := await _delays(client, ingress, say_once, needs_certificate=certificate_s is not None):
+                    delays += waits
+                else:
+                    served.add(uid)
+            except NotServedError as error:
+                failures.append(str(error))
         if not delays or clock.time() > deadline:
             break
         if certificate_s is not None:
