@@ -121,12 +121,11 @@ def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:
 def _fetched(url: str) -> str:
     from http.client import HTTPException  # noqa: PLC0415 - slow to import, and seldom needed
     from urllib.error import HTTPError  # noqa: PLC0415
-    from urllib.request import urlopen  # noqa: PLC0415
 
-    from steersman_common.transport import networkerrors, tls  # noqa: PLC0415
+    from steersman_common.transport import downloads, networkerrors  # noqa: PLC0415
 
     try:
-        with urlopen(url, timeout=URL_TIMEOUT_S, context=tls.download_context()) as answer:  # noqa: S310 - the caller passes only http and https
+        with downloads.open_url(url, URL_TIMEOUT_S) as answer:
             return _decoded(url, answer.read(SIZE_LIMIT + 1))
     except HTTPError as error:
         raise click.ClickException(

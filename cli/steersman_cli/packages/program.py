@@ -17,7 +17,6 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import urllib.request
 import zipfile
 from pathlib import Path
 from typing import Final
@@ -26,7 +25,7 @@ from steersman._files import write_atomically
 from steersman_cli.machine.offline import offline
 from steersman_cli.packages.charts import ChartError
 from steersman_common.transport import networkerrors
-from steersman_common.transport.tls import download_context
+from steersman_common.transport.downloads import open_url
 
 MIN_MAJOR_VERSION: Final = 4
 VERSION: Final = "v4.2.0"
@@ -90,7 +89,7 @@ def download() -> Path:
         program.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=program.parent) as directory:
             archive, unpacked = Path(directory, url.rpartition("/")[2]), Path(directory, FILE_NAME)
-            with urllib.request.urlopen(url, timeout=TIMEOUT_S, context=download_context()) as response:  # noqa: S310 - a constant URL
+            with open_url(url, TIMEOUT_S) as response:
                 content = response.read()
             if (digest := hashlib.sha256(content).hexdigest()) != SHA256[name]:
                 raise _unavailable(url, f"its SHA-256 is {digest} instead of {SHA256[name]}")

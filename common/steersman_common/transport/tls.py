@@ -32,10 +32,3 @@ def client_context(ca_pem: str | None = None) -> ssl.SSLContext:
             with suppress(OSError):
                 context.load_verify_locations(bundle)
     return context
-
-
-def download_context() -> ssl.SSLContext:
-    """Return the context for `urlopen`, which announces its protocol only in a context of its own."""
-    context = client_context()
-    context.set_alpn_protocols(["http/1.1"])
-    return context

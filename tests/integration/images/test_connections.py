@@ -8,6 +8,7 @@ import click
 import pytest
 
 from steersman_cli.framework.manifests import read_manifests
+from steersman_cli.images.dockerfile.files import download
 from steersman_common.images import dialing
 from steersman_common.images.client import Client
 from steersman_common.images.errors import Cause, RegistryError
@@ -61,12 +62,15 @@ def test_ssl_cert_file_is_trusted(secure, certificates, monkeypatch):
     assert pull(named(secure))
 
 
-def test_the_systems_bundle_is_trusted_whatever_python_was_built_with(secure, certificates, monkeypatch):
+def test_the_systems_bundle_is_trusted_whatever_python_was_built_with(secure, certificates, monkeypatch, tmp_path):
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     monkeypatch.setattr("steersman_common.transport.tls.SYSTEM_BUNDLES", ("/absent", str(certificates.ca)))
     assert pull(named(secure))
     with pytest.raises(click.ClickException, match="server reported 404"):
         read_manifests([f"{secure.url}/v2/app/manifests/absent"])
+    layer = IMAGE.layers[0]
+    download(f"{secure.url}/v2/app/blobs/{layer.digest}", layer.digest, tmp_path / "added")
+    assert (tmp_path / "added").read_bytes() == layer.data
 
 
 def test_a_certificate_for_another_name_is_refused(secure, certificates):

@@ -10,7 +10,6 @@ import os
 import posixpath
 import shutil
 import stat
-import urllib.request
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
@@ -19,7 +18,7 @@ from pathlib import Path
 from steersman_cli.images.ignore import Patterns
 from steersman_common.images.expansion import CheckRoom, unlimited
 from steersman_common.transport import networkerrors
-from steersman_common.transport.tls import download_context
+from steersman_common.transport.downloads import open_url
 
 DOWNLOAD_TIMEOUT_S = 60  # timeout of each read, not of the whole download
 
@@ -139,10 +138,7 @@ def download(url: str, checksum: str, file: Path) -> None:
         raise ValueError("--checksum needs a digest such as sha256:HEX, and one HTTP or HTTPS source")
     _make_directory(file.parent)
     try:
-        with (
-            urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT_S, context=download_context()) as response,  # noqa: S310
-            file.open("wb") as content,
-        ):
+        with open_url(url, DOWNLOAD_TIMEOUT_S) as response, file.open("wb") as content:
             shutil.copyfileobj(response, content)
             modified = response.headers["Last-Modified"]
     except OSError as error:
