@@ -8,11 +8,13 @@ from __future__ import annotations
 import hashlib
 import os
 import posixpath
+import re
 import shutil
 import stat
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
+from http.client import HTTPException
 from pathlib import Path
 
 from steersman_cli.images.ignore import Patterns
@@ -134,14 +136,14 @@ def write(file: Path, content: str, mode: int) -> None:
 def download(url: str, checksum: str, file: Path) -> None:
     """Do what `ADD --checksum` does. Raises ValueError."""
     algorithm, _, expected = checksum.partition(":")
-    if algorithm not in ("sha256", "sha384", "sha512") or not url.startswith(("http://", "https://")):
+    if algorithm not in ("sha256", "sha384", "sha512") or not re.fullmatch(r"https?://\S+", url):
         raise ValueError("--checksum needs a digest such as sha256:HEX, and one HTTP or HTTPS source")
     _make_directory(file.parent)
     try:
         with open_url(url, DOWNLOAD_TIMEOUT_S) as response, file.open("wb") as content:
             shutil.copyfileobj(response, content)
             modified = response.headers["Last-Modified"]
-    except OSError as error:
+    except (OSError, HTTPException) as error:
         raise ValueError(f"cannot download {url}: {networkerrors.describe(error)}") from None
     if (actual := _digest_of(file, algorithm)) != expected:
         raise ValueError(f"digest mismatch: {url} has {algorithm}:{actual}, not {checksum}")

@@ -113,6 +113,19 @@ def test_a_download_is_checked(rewrite, tmp_path, monkeypatch):
         rewrite(line.format("0" * 64))
 
 
+@pytest.mark.parametrize(
+    ("sources", "message"),
+    [
+        ("http://127.0.0.1/a http://127.0.0.1/b", "one HTTP or HTTPS source"),
+        ("http://127.0.0.1:x/a", "cannot download"),
+    ],
+)
+def test_a_faulty_download_is_refused_with_its_line(rewrite, monkeypatch, sources, message):
+    monkeypatch.setenv("no_proxy", "*")
+    with pytest.raises(InstructionError, match=f"line 2: .*{message}"):
+        rewrite(f"FROM a\nADD --checksum=sha256:{'0' * 64} {sources} /bin/")
+
+
 @pytest.mark.parametrize("source", ["../secret", "link/secret"])
 def test_no_file_outside_the_context_is_copied(rewrite, tmp_path, context, source):
     (tmp_path / "secret").touch()
