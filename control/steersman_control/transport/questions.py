@@ -1,4 +1,4 @@
-"""Asks a node's agent one question over a stream, for `steer why` and for the leader's search for volumes."""
+"""Asks a node's agent one question over a stream."""
 
 from __future__ import annotations
 

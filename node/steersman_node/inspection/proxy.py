@@ -96,11 +96,11 @@ def _gateway_at(url: Url, assignments: Assignments, envoy: EnvoyManager) -> str 
 
 
 def obstacle(port: Port, url: Url) -> str:
-    """Return why the agent cannot send a request to a port, or "" if it can."""
+    """Return why the agent cannot send a visitor's request to a port, or "" if it can."""
     chain = _chain(port, url.host)
     if chain is not None and chain.client_validation is not None and not chain.client_validation.optional:
         return "the listener requires a client certificate"
-    return "the proxy accepts only load balancers that use the PROXY protocol" if port.clients.proxy_protocol else ""
+    return "visitors come through a load balancer with the PROXY protocol" if port.clients.proxy_protocol else ""
 
 
 def hidden_by_host_port(number: int, assignments: Assignments, *, name_pod: bool) -> str:

@@ -36,13 +36,12 @@ from steersman_control.api.reads import logtails
 from steersman_control.ca.identity import Caller
 from steersman_control.insight.why.cluster.view import KeptLogs
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import Unchecked, ask_in_time
+from steersman_control.transport.questions import MAX_CONCURRENT, Unchecked, ask_in_time
 
 SEARCH_TIMEOUT_S: Final = 20.0  # for all nodes, within a client's default timeout
 NODE_TIMEOUT_S: Final = 8.0  # longer than a member waits for a node that is reconnecting
 WHY_TIMEOUT_S: Final = 3.0  # an answer of `steer why` is useful without the logs
 MAX_OPTIONAL_NODES: Final = 100  # above this, `steer why` searches only if it lacks evidence
-MAX_CONCURRENT: Final = 32  # nodes that one search asks at a time
 MAX_SELECTOR: Final = 4 << 10  # characters, which every node parses
 NAMED_NODES: Final = 3  # in a note
 

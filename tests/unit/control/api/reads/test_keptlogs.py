@@ -9,9 +9,10 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
+from steersman._causes import NODE_SIMULATED
 from steersman.answers import Detail
 from steersman.clock import rfc3339
-from steersman.errors import ApiError, unavailable
+from steersman.errors import ApiError, Cause, unavailable
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.pods.keptlogs import MAX_LISTED, KeptPods, Owner
 from steersman_control.api import audit
@@ -82,6 +83,12 @@ async def test_a_silent_node_is_named(api: ApiUnderTest, nodes: KeepingNodes) ->
     nodes.faults["node-2"] = unavailable("not connected")
     kept = await find(api)
     assert (len(kept.pods), kept.unanswered) == (1, {"node-2": "not connected"})
+
+
+@pytest.mark.parametrize(("cause", "unanswered"), [(NODE_SIMULATED, {}), ("Other", {"node-2": "refused"})])
+async def test_only_a_simulated_nodes_refusal_means_that_it_has_no_logs(api, nodes, cause, unanswered) -> None:
+    nodes.faults["node-2"] = ApiError("BadRequest", "refused", causes=[Cause(cause, "refused")])
+    assert (await find(api)).unanswered == unanswered
 
 
 async def test_many_successes_do_not_hide_a_failure(api: ApiUnderTest, nodes: KeepingNodes) -> None:
