@@ -291,7 +291,8 @@ async def test_a_node_stops_waiting_for_a_download_that_will_not_finish(machines
     elif fault == "cancels":
         await first.images.close()
     assert (await waiting).digest == INDEX.digest
-    stuck.cancel()
+    await first.images.close()  # before the registry ends and releases the layer
+    await asyncio.wait([stuck])
 
 
 @pytest.mark.release

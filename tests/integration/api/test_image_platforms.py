@@ -264,7 +264,7 @@ async def test_a_public_base_for_another_cpu_is_not_relabelled(cluster, nodes, b
 @pytest.mark.parametrize(
     ("dockerfile", "message"),
     [
-        ("FROM --platform=linux/amd64 base:v1\nCOPY page /\n", "did not start from the layers"),
+        ("FROM --platform=linux/amd64 base:v1\nCOPY page /uncached\n", "did not start from the layers"),
         ("FROM scratch\nCOPY page /\n", "linux/amd64 instead of linux/arm64"),
     ],
     ids=["base", "label"],

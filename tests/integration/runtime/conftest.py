@@ -22,6 +22,7 @@ from steersman_node.runtime.images.sources import PullSettings
 from steersman_node.runtime.interface import (
     ContainerKey,
     ContainerSpec,
+    ExitDelayed,
     Exited,
     Image,
     LogOptions,
@@ -163,6 +164,10 @@ class Bench:
         chunks = self.runtime.logs(container.log_path, LogOptions(stream=stream, **options))
         return b"".join([chunk async for chunk in chunks]).decode()
 
+    def events(self):
+        """The runtime's events from now on, except those that only a slow machine causes."""
+        return (event async for event in self.runtime.events() if not isinstance(event, ExitDelayed))
+
     async def ended(self, *argv, **settings):
         """Run to the end."""
         events = self.runtime.events()
@@ -211,6 +216,7 @@ async def bench(containerd, registry):
                 await bench.runtime.remove(container.id)
             for pod_uid in bench.sandboxes:
                 await bench.runtime.remove_sandbox(pod_uid)
+                await bench.runtime.remove_layers(pod_uid)
         finally:
             await bench.runtime.close()
             Cgroups().remove(cgroup)

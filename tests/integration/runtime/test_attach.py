@@ -121,7 +121,7 @@ async def test_a_container_that_exits_with_full_pipes_loses_nothing(bench):
 
 
 async def test_a_client_that_leaves_without_reading_holds_nobody_back(bench):
-    events = bench.runtime.events()
+    events = bench.events()
     container = await bench.run("sh", "-c", "read go; head -c 10000000 /dev/zero | tr '\\0' x", stdin=True)
     async with await bench.runtime.attach(container.id, stdin=True) as attached:
         await attached.write(b"go\n")

@@ -78,7 +78,7 @@ async def test_much_output_while_no_agent_runs_blocks_its_writer_but_is_kept(ben
 async def test_containerds_death_ends_no_container_and_hides_no_exit(bench, containerd):
     lives = await bench.run("sh", "-c", COUNTER)
     ends = await bench.run("sleep", "1000")
-    events = bench.runtime.events()
+    events = bench.events()
     containerd.kill()
     assert await anext(events) == ConnectionChanged(False)
     os.kill(ends.pid, signal.SIGKILL)
@@ -146,7 +146,7 @@ async def test_a_cancelled_start_is_finished_and_removed_with_its_pod(bench, con
 @pytest.mark.release
 async def test_containers_that_end_at_once_are_all_reported(bench):
     entropy = SystemEntropy()
-    events = bench.runtime.events()
+    events = bench.events()
     sandbox = await bench.sandbox()
     started = await asyncio.gather(
         *(bench.run("true", sandbox=sandbox, container=f"c{entropy.suffix()}{n}") for n in range(12))
