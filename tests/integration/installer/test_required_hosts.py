@@ -1,6 +1,6 @@
 """Playbooks that need hosts fail without them, with the real Ansible.
 
-The tag selects no task but those that always run, and the hosts' connection does not exist, so nothing is changed.
+The tag selects no task but those that always run, and `false` stands in for ssh, so nothing is changed.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ class Played(NamedTuple):
 
 def play(home: Path, playbook: str, *arguments: str, cwd: Path | None = None, **sources: str) -> Played:
     """Run a playbook with one inventory file for each of `sources`. By default, ansible.cfg is not read."""
-    command = ["ansible-playbook", str(ANSIBLE / playbook), "--check", "--tags=none", "--connection=none", *arguments]
+    command = ["ansible-playbook", str(ANSIBLE / playbook), "--check", "--tags=none", "--connection=ssh", *arguments]
     for name, text in sources.items():
         (home / name).write_text(text)
         command.append(f"--inventory={home / name}")
     done = subprocess.run(
         command,
         cwd=cwd or home,
-        env={**os.environ, "HOME": str(home), "LC_ALL": "C.UTF-8"},
+        env={**os.environ, "HOME": str(home), "LC_ALL": "C.UTF-8", "ANSIBLE_SSH_EXECUTABLE": "false"},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
