@@ -17,16 +17,15 @@ from steersman_node.checks import python as doctor
 STDLIB = Path(sysconfig.get_path("stdlib"))
 NATIVE = packing.Platform.native()
 
-pytestmark = [
-    pytest.mark.release,
-    pytest.mark.skipif(sys.base_prefix != "/usr", reason="a partial copy of this Python may not run"),
-]
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture
 def usr(tmp_path):
     usr = tmp_path / "usr"
-    shutil.copytree(STDLIB, usr / STDLIB.relative_to("/usr"), ignore=shutil.ignore_patterns(*interpreter.UNUSED))
+    shutil.copytree(STDLIB, usr / STDLIB.relative_to(sys.base_prefix), ignore=shutil.ignore_patterns(*interpreter.UNUSED))
+    for library in STDLIB.parent.glob("lib*.so*"):  # a Python from conda or uv brings its own
+        (usr / library.relative_to(sys.base_prefix)).symlink_to(library)
     shutil.copy(Path(sys.executable).resolve(), usr / "python3")
     yield usr
     shutil.rmtree(tmp_path)
@@ -93,7 +92,8 @@ def test_only_the_removed_shared_libraries_come_from_the_copy(host, usr):
     link.symlink_to("/removed")
     mapped = evaluate(directory, "open('/proc/self/maps').read()")
     assert "saved-python/lib/libffi" in mapped
-    assert "saved-python/lib/libssl" not in mapped
+    has_own_openssl = any(usr.glob("lib/libssl.*"))  # such a Python never uses the system's
+    assert ("saved-python/lib/libssl" in mapped) == has_own_openssl
     assert "saved-python" not in evaluate(directory, "__import__('subprocess').getoutput('env')")
 
 
