@@ -40,6 +40,7 @@ import urllib.request  # noqa: E402, F401 - on macOS, it imports a module that L
 for module, names in LINUX_ONLY.items():
     for name in names.split():
         vars(module).pop(name, None)
+os.process_cpu_count = os.cpu_count  # as wherever sched_getaffinity is missing
 fcntl.F_FULLFSYNC = 51
 fcntl.fcntl = _fcntl_with_full_sync
 sys.platform = "darwin"
