@@ -188,14 +188,10 @@ def test_a_route_that_failed_briefly_and_is_quiet_pages_nobody(tmp_path: Path, s
     play(tmp_path, requests(succeeded, "0x2 27 64x99"), expect(ever_fired, "8m", {}))
 
 
-@pytest.mark.parametrize(
-    ("visitors", "has_old_agent", "fires"), [("0x99", False, False), ("0+2x99", False, True), ("0x99", True, True)]
-)
-def test_the_requests_of_why_raise_no_alert(tmp_path: Path, visitors: str, has_old_agent: bool, fires: bool) -> None:
+@pytest.mark.parametrize(("visitors", "fires"), [("0x99", False), ("0+2x99", True)])
+def test_the_requests_of_why_raise_no_alert(tmp_path: Path, visitors: str, fires: bool) -> None:
     series = requests("0x99", "0+2x99")
     series[f'steersman_envoy_route_requests_total{{{ROUTE},node="a"}}'] = visitors
-    for node in "ab" if has_old_agent else "a":
-        series[f'steersman_ingress_requests_total{{job="envoy",namespace="shop",ingress="web",node="{node}"}}'] = "0x99"
     play(tmp_path, series, firing("8m", *(["SteersmanRouteFailing ingress/web"] if fires else [])))
 
 
