@@ -23,7 +23,9 @@ pytestmark = pytest.mark.release
 @pytest.fixture
 def usr(tmp_path):
     usr = tmp_path / "usr"
-    shutil.copytree(STDLIB, usr / STDLIB.relative_to(sys.base_prefix), ignore=shutil.ignore_patterns(*interpreter.UNUSED))
+    shutil.copytree(
+        STDLIB, usr / STDLIB.relative_to(sys.base_prefix), ignore=shutil.ignore_patterns(*interpreter.UNUSED)
+    )
     for library in STDLIB.parent.glob("lib*.so*"):  # a Python from conda or uv brings its own
         (usr / library.relative_to(sys.base_prefix)).symlink_to(library)
     shutil.copy(Path(sys.executable).resolve(), usr / "python3")
@@ -84,6 +86,7 @@ subprocess.run([sys.executable, "-I", "-c", "import own, ssl"], env={{}}, check=
     subprocess.run([directory / "bin/python3", "-c", script], check=True)
 
 
+@pytest.mark.skipif(sys.base_prefix != "/usr", reason="a Python with its own libraries finds them by its RPATH")
 def test_only_the_removed_shared_libraries_come_from_the_copy(host, usr):
     directory = unpack(host, "new", usr / "python3")
     release.activate(host, directory)
@@ -92,8 +95,7 @@ def test_only_the_removed_shared_libraries_come_from_the_copy(host, usr):
     link.symlink_to("/removed")
     mapped = evaluate(directory, "open('/proc/self/maps').read()")
     assert "saved-python/lib/libffi" in mapped
-    has_own_openssl = any(usr.glob("lib/libssl.*"))  # such a Python never uses the system's
-    assert ("saved-python/lib/libssl" in mapped) == has_own_openssl
+    assert "saved-python/lib/libssl" not in mapped
     assert "saved-python" not in evaluate(directory, "__import__('subprocess').getoutput('env')")
 
 
