@@ -33,7 +33,7 @@ SSH = (
 )
 SSH_PORT = 2222
 FORWARDED_PORTS = {SSH_PORT: 22, 6443: 6443, 7443: 7443}  # from the workstation's loopback address
-PATIENCE_S = 1800.0  # for one command or one wait, on an emulated CPU of a busy machine
+PATIENCE_S = 3600.0  # for one command or one wait, on an emulated CPU of a busy machine
 PYTHON_VERSIONS = {"bookworm": "3.11", "trixie": "3.13"}
 # These files and CONFIGURE do the work of cloud-init, which would take an emulated CPU a minute at each boot.
 FILES = {
