@@ -316,18 +316,19 @@ def over_ssh(
 ) -> list[dict[str, Any]]:
     """Upgrade each host to the archive, or roll it back without one. Raises InstallError at the first failure.
 
-    Before any host is changed, `check` is called with the current and the target version.
+    Before any host is changed, `check` is called with the current and the target version. While a host is switched,
+    its steps, warnings and errors go to this process's standard error.
     """
 
-    def on(name: str, script: str, stdin: Path = Path("/dev/null")) -> str:
+    def on(name: str, script: str, stdin: Path | None = None, stderr: int | None = subprocess.PIPE) -> str:
         command = [*sshcommand.for_host(ssh, name, hosts[name]), shlex.join(["sh", "-ec", sshcommand.marked(script)])]
-        with stdin.open("rb") as source:
-            done = subprocess.run(command, stdin=source, capture_output=True, check=False)
+        with (stdin or Path("/dev/null")).open("rb") as source:
+            done = subprocess.run(command, stdin=source, stdout=subprocess.PIPE, stderr=stderr, check=False)
         if done.returncode != 0:
+            cause = (done.stderr or b"").decode(errors="replace").strip() or f"exit status {done.returncode}"
             upgraded = ", ".join(result["name"] for result in results) or "none"
             raise InstallError(
-                f"{name}: {done.stderr.decode(errors='replace').strip()}\nThe remaining hosts were not changed. "
-                f"Finished hosts: {upgraded}"
+                f"{name} failed: {cause}\nThe remaining hosts were not changed. Finished hosts: {upgraded}"
             )
         return sshcommand.own_output(done.stdout.decode(errors="replace"))
 
@@ -364,10 +365,6 @@ def over_ssh(
         # Only a rollback needs these. An upgrade's start is recorded, and the host may not know the newer checks.
         goes_back = versions.Build.parse(targets[name].version) < versions.Build.parse(installed[name].version)
         flags = shlex.join(f"--ignore-check={check}" for check in ignored) if goes_back else ""
-        if archive:
-            results.append(json.loads(on(name, f"{steer} {upgrade} {flags} -", archives[name])))
-        else:
-            results.append(json.loads(on(name, f"{steer} {upgrade} {flags} --rollback")))
-        for warning in results[-1]["warnings"]:
-            progress(f"warning: {name}: {warning}")
+        script = f"{steer} {upgrade} {flags} {'-' if archive else '--rollback'}"
+        results.append(json.loads(on(name, script, archives.get(name), stderr=None)))
     return results

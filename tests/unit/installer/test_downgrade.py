@@ -75,7 +75,7 @@ def test_over_ssh_no_host_is_changed_without_the_override(monkeypatch):
             output = f"{PREVIOUS_RELEASE if 'previous' in script else VERSION}\npython3.11 x86_64\nid\n"
         elif "--rollback" in script:
             rollbacks.append(script)
-            output = '{"warnings": []}'
+            output = "{}"
         return Mock(returncode=0, stdout=f"A login script's greeting{sshcommand.OUTPUT_MARK}\n{output}".encode())
 
     rollbacks = []

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from functools import partial
 from itertools import product
 from unittest.mock import Mock
 
@@ -11,11 +13,12 @@ import pytest
 from steersman.errors import not_found
 from steersman.types import Lease, Node
 from steersman.v1 import cluster_pb2 as pb
+from steersman.version import VERSION
 from steersman_installer import member, units
 from steersman_installer.flags import Flags
 from steersman_installer.host import InstallError, Layout
 from steersman_installer.rollback import SAVED_FILE, Configuration, flags_for, report_changes
-from steersman_installer.upgrade import hosts_in_order, not_upgraded
+from steersman_installer.upgrade import hosts_in_order, not_upgraded, over_ssh
 
 OLD, NEW = "192.0.2.1", "192.0.2.2"
 
@@ -30,6 +33,18 @@ def test_the_leader_is_upgraded_last_and_an_interrupted_member_goes_first(holder
     client = Mock(members=lambda: pb.MembersResponse(members=members, leader="a"), list=lambda _: [node])
     client.get.side_effect = [lease, lease]
     assert ["".join(hosts_in_order(client, rollback=back)) for back in (False, True)] == [upgrade, rollback]
+
+
+def test_the_steps_and_the_error_of_each_host_are_shown_under_its_name(capfd) -> None:
+    host = f"""case $1 in
+        *--rollback*) echo "$0 restarts" >&2; [ $0 = a ] || exit 3; echo '{{"name": "a"}}';;
+        *VERSION*) printf '{VERSION}\\npython3.11 x86_64\\nid\\n';;
+        *) echo new old;;
+    esac"""
+    ssh, progress = ["sh", "-c", host, "{name}"], partial(print, file=sys.stderr, flush=True)
+    with pytest.raises(InstallError, match=r"b failed: exit status 3\n.* Finished hosts: a$"):
+        over_ssh(dict.fromkeys("abc", ""), ssh, None, 1, progress, Mock(), [])
+    assert capfd.readouterr().err.splitlines() == ["rolling back a", "a restarts", "rolling back b", "b restarts"]
 
 
 def test_a_host_that_the_upgrade_did_not_reach_is_not_rolled_back() -> None:
