@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable
 
+from steersman_common.process.cancellation import first_of
 from steersman_node.network.networking import Networking
 from steersman_node.pods import podlogs
 from steersman_node.pods.host import PodHost
@@ -36,11 +37,7 @@ class Housekeeping:
     async def run(self) -> None:
         """Clean up until cancelled."""
         while True:
-            waiter = asyncio.ensure_future(self._requested.wait())
-            timer = asyncio.ensure_future(self._host.sleep(PERIOD_S))
-            await asyncio.wait({waiter, timer}, return_when=asyncio.FIRST_COMPLETED)
-            waiter.cancel()
-            timer.cancel()
+            await first_of(self._requested.wait(), self._host.sleep(PERIOD_S))
             self._requested.clear()
             if self._host.assignments.synced:
                 await self.clean()

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from steersman.v1 import node_pb2
-from steersman_common.process.cancellation import cancel_and_wait
+from steersman_common.process.cancellation import cancel_and_wait, first_of
 from steersman_node.metrics import NodeMetrics
 
 URGENT_WINDOW_S = 0.015  # for readiness changes and exits: batches simultaneous changes without a visible delay
@@ -231,11 +231,7 @@ class Reporter:
     async def _gather(self) -> None:
         """Wait briefly for more changes."""
         if not self._urgent.is_set():
-            plain = asyncio.ensure_future(self._sleep(REFUSED_WINDOW_S if self._was_refused else PLAIN_WINDOW_S))
-            urgent = asyncio.ensure_future(self._urgent.wait())
-            await asyncio.wait({plain, urgent}, return_when=asyncio.FIRST_COMPLETED)
-            plain.cancel()
-            urgent.cancel()
+            await first_of(self._sleep(REFUSED_WINDOW_S if self._was_refused else PLAIN_WINDOW_S), self._urgent.wait())
             if not self._urgent.is_set():
                 return
         await self._sleep(URGENT_WINDOW_S)

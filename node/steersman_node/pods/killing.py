@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable
 from functools import partial
 
 from msgspec.structs import astuple
 
 from steersman.types.core import LifecycleHandler
 from steersman_common.kubelet.state import StopProgress
+from steersman_common.process.cancellation import first_of
 from steersman_node.pods import paused, plan, probes
 from steersman_node.pods.context import ContainerContext
 from steersman_node.runtime import interface as rt
@@ -66,7 +66,7 @@ class ContainerKiller:
             )
             is_saving = step.action != "kill" and self._save()
             if is_saving and step.action != "wait":
-                await _first_of(self._host.checkpoint.flush(), self._host.sleep(SAVE_WAIT_S))
+                await first_of(self._host.checkpoint.flush(), self._host.sleep(SAVE_WAIT_S))
                 continue
             match step.action:
                 case "run hook":
@@ -77,7 +77,7 @@ class ContainerKiller:
                     progress.ignores_signal = not await self._host.runtime.signal(self._target.container_id)
                     progress.signalled_at = now()
                 case "wait":
-                    await _first_of(pod.turns.changed.wait(), self._host.sleep(step.until - now()))
+                    await first_of(pod.turns.changed.wait(), self._host.sleep(step.until - now()))
                 case "kill":
                     if pod.stopping:
                         paused.kill_if_frozen(self._host, pod.pod.uid)
@@ -98,7 +98,7 @@ class ContainerKiller:
         notify = partial(probes.notify, handler, self._target, self._warn)
         hook = asyncio.ensure_future(paused.run_hook(self._host, self._pod.pod.uid, notify))
         try:
-            await _first_of(asyncio.shield(hook), self._wait_for_exit())
+            await first_of(asyncio.shield(hook), self._wait_for_exit())
             result = hook.result() if hook.done() else probes.ProbeResult(False, "it did not finish in time")
         finally:
             hook.cancel()
@@ -113,12 +113,3 @@ class ContainerKiller:
 
     def _warn(self, reason: str, message: str) -> None:
         self._worker.event(reason, message, warning=True)
-
-
-async def _first_of(*awaitables: Awaitable[object]) -> None:
-    waiters = [asyncio.ensure_future(awaitable) for awaitable in awaitables]
-    try:
-        await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for waiter in waiters:
-            waiter.cancel()

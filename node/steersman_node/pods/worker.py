@@ -41,7 +41,7 @@ from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status, record_transitions
 from steersman_common.pods import handover, stopping
 from steersman_common.pods.containeroptions import valid_options_of
-from steersman_common.process.cancellation import cancel_and_wait
+from steersman_common.process.cancellation import cancel_and_wait, first_of
 from steersman_node.pods import (
     admission,
     misplaced,
@@ -277,13 +277,7 @@ class PodWorker:
         if seconds <= 0:
             return
         self._retry_now.clear()
-        timer = asyncio.ensure_future(self.host.sleep(seconds))
-        waiters = {timer, asyncio.ensure_future(self._stop.wait()), asyncio.ensure_future(self._retry_now.wait())}
-        try:
-            await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for waiter in waiters:
-                waiter.cancel()
+        await first_of(self.host.sleep(seconds), self._stop.wait(), self._retry_now.wait())
         if self.stopping:
             raise Stopping
 

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from steersman import quantity
 from steersman_common.kubelet.state import Waiting
+from steersman_common.process.cancellation import first_of
 from steersman_common.volumes import local
 from steersman_common.volumes.holds import (
     BYTES_PER_INODE,
@@ -141,12 +142,7 @@ class DiskGuard:
             while True:
                 self._wake.clear()
                 delay_s = await self.synchronize()
-                waiters = [asyncio.ensure_future(self._host.sleep(delay_s)), asyncio.ensure_future(self._wake.wait())]
-                try:
-                    await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
-                finally:
-                    for waiter in waiters:
-                        waiter.cancel()
+                await first_of(self._host.sleep(delay_s), self._wake.wait())
         finally:
             self._growth.close()
             for task in (*self._reading.values(), *self._background.values()):

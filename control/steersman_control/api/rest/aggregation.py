@@ -28,6 +28,7 @@ from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.process.cancellation import first_of
 from steersman_common.transport import networkerrors
 from steersman_control import registry
 from steersman_control.api.context import ApiContext
@@ -227,7 +228,7 @@ class Aggregation:
                 log.info("%s: retrying", error)
             with suppress(TimeoutError):
                 async with asyncio.timeout(CHECK_PERIOD_S):
-                    await _wait_for_any(changed)
+                    await first_of(*(event.wait() for event in changed))
 
     async def _publish_trusted_certificates(self, handlers: Handlers, caller: Caller, members: Sequence[str]) -> None:
         """Write the ConfigMap that tells remote servers to accept identity headers only from members."""
@@ -355,16 +356,6 @@ class Aggregation:
         except (WebhookError, aiohttp.ClientError, OSError, TimeoutError) as error:
             message = f"failing or missing response from {path}: {networkerrors.describe(error)}"
         return "False", "FailedDiscoveryCheck", message
-
-
-async def _wait_for_any(events: Iterable[asyncio.Event]) -> None:
-    """Wait until one of the events is set."""
-    waiters = [asyncio.ensure_future(event.wait()) for event in events]
-    try:
-        await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for waiter in waiters:
-            waiter.cancel()
 
 
 async def _document(response: aiohttp.ClientResponse) -> Document:

@@ -8,6 +8,7 @@ import pytest
 
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
+from steersman_common.process.cancellation import cancel_all
 from steersman_node.controlplane.credentials import JoinError, pinned, split_address
 from steersman_node.controlplane.reporter import Observation, Reporter
 from steersman_node.controlplane.session import Lease
@@ -68,6 +69,17 @@ async def test_changes_of_one_moment_travel_together_each_pod_once(desk: Desk) -
     (report,) = desk.link.sent
     assert len(report.pods) == 50
     assert {p.status_json for p in report.pods} == {b"2"}
+
+
+async def test_a_reporter_that_is_cancelled_while_it_gathers_leaves_no_task(desk: Desk) -> None:
+    await desk.time.advance(0.01)
+    before = asyncio.all_tasks()
+    desk.reporter.drivers_changed(node_pb2.CSIDrivers())
+    await desk.time.advance(0.01)
+    waiters = asyncio.all_tasks() - before
+    await cancel_all(*desk.tasks)
+    assert waiters
+    assert all(waiter.done() for waiter in waiters)
 
 
 async def test_one_report_is_under_way_at_a_time_and_the_next_holds_the_newest(desk: Desk) -> None:
