@@ -21,7 +21,6 @@ import msgspec
 
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
-from steersman.errors import ApiError
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
 from steersman_common.volumes import inplace, local
@@ -47,7 +46,7 @@ from steersman_control.sessions.feed import Feeds
 from steersman_control.store import rebase
 from steersman_control.store.interface import Cause, Conflicted, Put, Store, Txn
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import ListVolumes, ask_agent
+from steersman_control.transport.questions import ListVolumes, ask_agent, ask_each
 
 log = logging.getLogger(__name__)
 
@@ -59,7 +58,6 @@ LOST: Final = "it is not Ready"
 
 NODES_WAIT_S: Final = 60.0  # how long claims are held for a node that neither answers nor counts as lost
 NODE_TIMEOUT_S: Final = 15.0
-MAX_CONCURRENT: Final = 16  # nodes that are asked at once
 # The pauses between searches: while claims wait for nodes, while there is a finding, and otherwise.
 WAITING_S, FINDINGS_S, IDLE_S = 1.0, 15.0, 300.0
 
@@ -162,7 +160,6 @@ class CopySearch:
         self._feeds = feeds
         self._open_stream = open_stream
         self._node_is_back = asyncio.Event()
-        self._slots = asyncio.Semaphore(MAX_CONCURRENT)
         feeds.on_document_change("Node", self._node_changed)
 
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
@@ -215,7 +212,7 @@ class CopySearch:
     async def _listing(self) -> Listing:
         parents = class_directories((await self._client.list("storageclasses")).items)
         nodes = self._feeds.nodes.list()
-        answers = await asyncio.gather(*(self._disks_of(node, parents) for node in nodes))
+        answers = await ask_each(nodes, lambda node: self._disks_of(node, parents))
         earlier_trash = [from_trash(trashed) for trashed in await self._client.list(TrashedVolume)]
         stored = (await self._client.list(VOLUMES)).items
         trash = [from_trash(trashed) for trashed in await self._client.list(TrashedVolume)]
@@ -227,9 +224,8 @@ class CopySearch:
         """Return the volumes on a node's disks, or why they are unknown."""
         if node.lost:
             return LOST
-        with suppress(ApiError, TimeoutError, msgspec.DecodeError):
-            async with self._slots, asyncio.timeout(NODE_TIMEOUT_S):
-                reply = await ask_agent(self._open_stream, node.name, ListVolumes(tuple(parents)))
-            if isinstance(reply, bytes):
+        reply = await ask_agent(self._open_stream, node.name, ListVolumes(tuple(parents)), NODE_TIMEOUT_S)
+        if isinstance(reply, bytes):
+            with suppress(msgspec.DecodeError):
                 return msgspec.json.decode(reply, type=Disks)
         return "it did not answer"

@@ -1,10 +1,11 @@
-"""Asks a node's agent one question over a stream."""
+"""Asks nodes' agents questions, each over a stream of its own."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
 import msgspec
@@ -17,6 +18,9 @@ from steersman_common.nodes import inspections
 from steersman_control.transport.duplex import Duplex, OpenStream
 
 MAX_CONCURRENT: Final = 32  # nodes that one call asks at a time
+
+NodeT = TypeVar("NodeT")
+AnswerT = TypeVar("AnswerT")
 
 
 class ListVolumes(NamedTuple):
@@ -41,24 +45,30 @@ class Unchecked:
         return Finding(text=f"{step}: not checked, because {self.reason}")
 
 
-async def ask_in_time(open_stream: OpenStream, node: str, question: Question, timeout_s: float) -> bytes | Unchecked:
+async def ask_agent(open_stream: OpenStream, node: str, question: Question, timeout_s: float) -> bytes | Unchecked:
     """Return an agent's reply, or why there is none."""
     try:
         async with asyncio.timeout(timeout_s):
-            return await ask_agent(open_stream, node, question)
+            duplex = await open_stream(_first_frame(node, question))
+            try:
+                return await _reply(duplex, node)
+            finally:
+                await duplex.close()
     except TimeoutError:
-        return Unchecked("it did not answer in time", is_timeout=True)
+        return Unchecked(f"node {node} did not answer in time", is_timeout=True)
     except ApiError as error:
         return Unchecked(error.message, is_simulated=has_cause(error, NODE_SIMULATED))
 
 
-async def ask_agent(open_stream: OpenStream, node: str, question: Question) -> bytes | Unchecked:
-    """Return an agent's reply, or why there is none. It has no time limit. Raises ApiError."""
-    duplex = await open_stream(_first_frame(node, question))
-    try:
-        return await _reply(duplex, node)
-    finally:
-        await duplex.close()
+async def ask_each(nodes: Iterable[NodeT], ask: Callable[[NodeT], Awaitable[AnswerT]]) -> list[AnswerT]:
+    """Call `ask` for several nodes at a time, and return the answers in the order of the nodes."""
+    slots = asyncio.Semaphore(MAX_CONCURRENT)
+
+    async def in_slot(node: NodeT) -> AnswerT:
+        async with slots:
+            return await ask(node)
+
+    return await asyncio.gather(*map(in_slot, nodes))
 
 
 def _first_frame(node: str, question: Question) -> StreamFrame:

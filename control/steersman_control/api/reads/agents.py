@@ -66,10 +66,8 @@ class AgentLink:
             return Unchecked("the time for asking nodes has run out")
         if node in self._silent:
             return self._silent[node]
-        try:
-            async with asyncio.timeout_at(min(self._deadline, self._loop.time() + QUESTION_TIMEOUT_S)):
-                return await ask_agent(self._open_stream, node, question)
-        except TimeoutError:
-            return self._silent.setdefault(node, Unchecked(f"node {node} did not answer in time", is_timeout=True))
-        except ApiError as error:
-            return Unchecked(f"node {node} cannot be asked: {error.message}")
+        timeout_s = min(self._deadline - self._loop.time(), QUESTION_TIMEOUT_S)
+        reply = await ask_agent(self._open_stream, node, question, timeout_s)
+        if isinstance(reply, Unchecked) and reply.is_timeout:
+            self._silent[node] = reply
+        return reply

@@ -7,7 +7,6 @@ whether the volumes and services that they name have data. Creating directories 
 
 from __future__ import annotations
 
-import asyncio
 from typing import Final
 
 import msgspec
@@ -23,7 +22,7 @@ from steersman_control.api.authorization import Access, require
 from steersman_control.api.context import ApiContext
 from steersman_control.ca.identity import Caller
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import MAX_CONCURRENT, Unchecked, ask_in_time
+from steersman_control.transport.questions import Unchecked, ask_agent, ask_each
 
 MAX_NAMES: Final = 1_000  # of volumes, directories and services in one survey
 NODE_TIMEOUT_S: Final = hostdata.SURVEY_TIMEOUT_S - 10
@@ -67,7 +66,6 @@ def _decode(encoded: bytes) -> Survey:
 
 async def _ask_all(open_stream: OpenStream, nodes: list[Node], survey: Survey) -> Findings:
     copies = [copy for node in nodes for copy in hostdata.copies_on(node) if copy.volume in survey.volumes]
-    slots = asyncio.Semaphore(MAX_CONCURRENT)
 
     async def ask(node: Node) -> NodeFacts | Silence:
         own_copies = [copy for copy in copies if (copy.node, copy.namespace) == (node.name, survey.namespace)]
@@ -79,10 +77,9 @@ async def _ask_all(open_stream: OpenStream, nodes: list[Node], survey: Survey) -
             new_services=survey.new_services,
             creates=survey.creates,
         )
-        async with slots:
-            return await _ask(open_stream, node, question)
+        return await _ask(open_stream, node, question)
 
-    answers = dict(zip((node.name for node in nodes), await asyncio.gather(*map(ask, nodes)), strict=True))
+    answers = dict(zip((node.name for node in nodes), await ask_each(nodes, ask), strict=True))
     return Findings(
         nodes={name: answer for name, answer in answers.items() if isinstance(answer, NodeFacts)},
         silent={name: answer for name, answer in answers.items() if isinstance(answer, Silence)},
@@ -94,7 +91,7 @@ async def _ask(open_stream: OpenStream, node: Node, question: SurveyData) -> Nod
     version = versions.of_agent(node.status.node_info.kubelet_version)
     if not version or not (question.volumes or question.directories or question.new_services):
         return NodeFacts()  # a Node without a version has no agent of ours
-    reply = await ask_in_time(open_stream, node.name, question, NODE_TIMEOUT_S)
+    reply = await ask_agent(open_stream, node.name, question, NODE_TIMEOUT_S)
     if not isinstance(reply, Unchecked):
         return msgspec.json.decode(reply, type=NodeFacts)
     if reply.is_simulated:

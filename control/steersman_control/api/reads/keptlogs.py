@@ -36,7 +36,7 @@ from steersman_control.api.reads import logtails
 from steersman_control.ca.identity import Caller
 from steersman_control.insight.why.cluster.view import KeptLogs
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import MAX_CONCURRENT, Unchecked, ask_in_time
+from steersman_control.transport.questions import Unchecked, ask_agent, ask_each
 
 SEARCH_TIMEOUT_S: Final = 20.0  # for all nodes, within a client's default timeout
 NODE_TIMEOUT_S: Final = 8.0  # longer than a member waits for a node that is reconnecting
@@ -72,15 +72,13 @@ class KeptLogReader:
         question = ListKeptLogs(namespace_uid, request.pod, owner, request.label_selector, self._since(request))
         if not namespace_uid:
             return KeptPods()
-        slots = asyncio.Semaphore(MAX_CONCURRENT)
         deadline = asyncio.get_running_loop().time() + timeout_s
 
         async def ask(node: str) -> KeptPods:
-            async with slots:
-                return _listing(node, await self._ask(node, question, deadline))
+            return _listing(node, await self._ask(node, question, deadline))
 
         nodes = self.nodes()
-        return _merged(dict(zip(nodes, await asyncio.gather(*map(ask, nodes)), strict=True)))
+        return _merged(dict(zip(nodes, await ask_each(nodes, ask), strict=True)))
 
     async def read(self, request: pb.ReadKeptLogRequest, caller: Caller, timeout_s: float = NODE_TIMEOUT_S) -> bytes:
         """Read one log that `find` has listed. Raises ApiError."""
@@ -132,7 +130,7 @@ class KeptLogReader:
         if self._open_stream is None:
             return Unchecked("nodes cannot be reached from here")
         timeout_s = min(deadline - asyncio.get_running_loop().time(), NODE_TIMEOUT_S)
-        reply = await ask_in_time(self._open_stream, node, question, timeout_s)
+        reply = await ask_agent(self._open_stream, node, question, timeout_s)
         if isinstance(reply, Unchecked) and reply.is_simulated and isinstance(question, ListKeptLogs):
             return msgspec.json.encode(KeptPods())
         return reply

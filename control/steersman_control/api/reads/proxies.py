@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import msgspec
 
 from steersman.errors import ApiError, bad_request
@@ -16,7 +14,7 @@ from steersman_control.api.context import ApiContext
 from steersman_control.ca.identity import Caller
 from steersman_control.ingress.ingresses import certificates_of
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import MAX_CONCURRENT, Unchecked, ask_in_time
+from steersman_control.transport.questions import Unchecked, ask_agent, ask_each
 
 
 async def check_proxies(
@@ -40,20 +38,14 @@ async def check_proxies(
     # If several Ingresses have the host, the proxies present the certificate of only one.
     existing = {key for keys in secrets.values() for key in keys if context.find("Secret", *key.split("/", 1))}
     question = CheckHttps(host, tuple(sorted(existing)) if existing.intersection(secrets[name]) else ())
-    slots = asyncio.Semaphore(MAX_CONCURRENT)
-
-    async def ask(node: str) -> tuple[str, str]:
-        async with slots:
-            return node, await _delay(open_stream, node, question)
-
     nodes = map(Node.from_dict, context.objects("Node", ""))
     asked = [node.name for node in nodes if node.ready and versions.of_agent(node.status.node_info.kubelet_version)]
-    answers = await asyncio.gather(*map(ask, asked))
-    return pb.CheckProxiesResponse(delays={node: delay for node, delay in answers if delay})
+    delays = await ask_each(asked, lambda node: _delay(open_stream, node, question))
+    return pb.CheckProxiesResponse(delays={node: delay for node, delay in zip(asked, delays, strict=True) if delay})
 
 
 async def _delay(open_stream: OpenStream, node: str, question: CheckHttps) -> str:
-    reply = await ask_in_time(open_stream, node, question, RESPONSE_TIMEOUT_S)
+    reply = await ask_agent(open_stream, node, question, RESPONSE_TIMEOUT_S)
     if not isinstance(reply, Unchecked):
         return msgspec.json.decode(reply, type=str)
     is_old = reply.reason == TOO_OLD  # Serves 0.9.0: its agents do not know the question
