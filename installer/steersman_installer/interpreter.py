@@ -9,10 +9,10 @@ A release runs on the host's Python, which gets the distribution's security upda
 This needs nothing from the release's own code, so it also protects an older release that is kept for a rollback.
 
 The copy is made when a release is activated. It has no glibc, takes 47 MiB on Debian 12, and gets no security updates.
-The copy of a Python that bundles its libraries, such as conda's, loads all of them from the copy because of its RPATH.
 The alternatives are worse. Shipping a Python would need a release for every fix of Python or OpenSSL. Holding the old
 packages can block the distribution's upgrade. If the servers always ran from the copy, the host's updates would not
-reach them, and needrestart would not restart them.
+reach them, and needrestart would not restart them. The copy of a Python that bundles its libraries, such as conda's,
+loads all of them from the copy because of its RPATH.
 """
 
 from __future__ import annotations
