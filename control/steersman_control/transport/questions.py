@@ -55,7 +55,7 @@ async def ask_agent(open_stream: OpenStream, node: str, question: Question, time
             finally:
                 await duplex.close()
     except TimeoutError:
-        return Unchecked(f"node {node} did not answer in time", is_timeout=True)
+        return Unchecked("it did not answer in time", is_timeout=True)
     except ApiError as error:
         return Unchecked(error.message, is_simulated=has_cause(error, NODE_SIMULATED))
 
