@@ -14,11 +14,14 @@ from __future__ import annotations
 import json
 import shlex
 import subprocess
+import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+import click
 import msgspec
 
 from steersman import Client
@@ -30,6 +33,7 @@ from steersman_common import strictpath
 from steersman_common.cluster import versions
 from steersman_common.cluster.voters import unhealthy_voters
 from steersman_common.network.ipfamilies import canonical, host_of
+from steersman_common.text.terminal import printable
 from steersman_installer import agent, firewall, member, packing, release, services, system, units, upgradeorder
 from steersman_installer import rollback as saved
 from steersman_installer.flags import Flags
@@ -305,6 +309,27 @@ def not_upgraded(links: dict[str, list[str]]) -> set[str]:
     return behind
 
 
+def _run_script(login: Sequence[str], name: str, script: str, stdin: Path | None, *, shows_steps: bool) -> str | None:
+    """Return the output of a script on a host, or None if it fails.
+
+    Its standard error is printed as it arrives with `shows_steps`, and otherwise after a failure.
+    """
+    command = [*login, shlex.join(["sh", "-ec", sshcommand.marked(script)])]
+    held: list[str] = []
+    show = partial(click.echo, err=True)
+    report = show if shows_steps else held.append
+    with (stdin or Path("/dev/null")).open("rb") as source, tempfile.TemporaryFile("w+", errors="replace") as output:
+        with subprocess.Popen(command, stdin=source, stdout=output, stderr=subprocess.PIPE, errors="replace") as ssh:
+            for line in ssh.stderr or ():
+                report(f"{name}: {printable(line.rstrip())}")
+        if ssh.returncode != 0:
+            for line in held:
+                show(line)
+            return None
+        output.seek(0)
+        return sshcommand.own_output(output.read())
+
+
 def over_ssh(
     hosts: dict[str, str],
     ssh: Sequence[str],
@@ -316,21 +341,17 @@ def over_ssh(
 ) -> list[dict[str, Any]]:
     """Upgrade each host to the archive, or roll it back without one. Raises InstallError at the first failure.
 
-    Before any host is changed, `check` is called with the current and the target version. While a host is switched,
-    its steps, warnings and errors go to this process's standard error.
+    Before any host is changed, `check` is called with the current and the target version.
     """
 
-    def on(name: str, script: str, stdin: Path | None = None, stderr: int | None = subprocess.PIPE) -> str:
-        command = [*sshcommand.for_host(ssh, name, hosts[name]), shlex.join(["sh", "-ec", sshcommand.marked(script)])]
-        with (stdin or Path("/dev/null")).open("rb") as source:
-            done = subprocess.run(command, stdin=source, stdout=subprocess.PIPE, stderr=stderr, check=False)
-        if done.returncode != 0:
-            cause = (done.stderr or b"").decode(errors="replace").strip() or f"exit status {done.returncode}"
-            upgraded = ", ".join(result["name"] for result in results) or "none"
+    def on(name: str, script: str, stdin: Path | None = None, *, shows_steps: bool = False) -> str:
+        output = _run_script(sshcommand.for_host(ssh, name, hosts[name]), name, script, stdin, shows_steps=shows_steps)
+        if output is None:
+            finished = ", ".join(result["name"] for result in results) or "none"
             raise InstallError(
-                f"{name} failed: {cause}\nThe remaining hosts were not changed. Finished hosts: {upgraded}"
+                f"{name} failed: see its messages above. The remaining hosts were not changed. Finished hosts: {finished}"
             )
-        return sshcommand.own_output(done.stdout.decode(errors="replace"))
+        return output
 
     def platform_of(name: str) -> packing.Platform:
         python = on(name, NEW_PYTHON).strip().rpartition("/python")[2]
@@ -366,5 +387,5 @@ def over_ssh(
         goes_back = versions.Build.parse(targets[name].version) < versions.Build.parse(installed[name].version)
         flags = shlex.join(f"--ignore-check={check}" for check in ignored) if goes_back else ""
         script = f"{steer} {upgrade} {flags} {'-' if archive else '--rollback'}"
-        results.append(json.loads(on(name, script, archives.get(name), stderr=None)))
+        results.append(json.loads(on(name, script, archives.get(name), shows_steps=True)))
     return results

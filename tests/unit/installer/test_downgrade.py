@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import io
 import json
-import subprocess
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock
 
 import click
 import pytest
@@ -68,24 +67,22 @@ def test_a_rollback_continues_while_the_api_is_down():
 
 
 @with_shrunk_volume()
-def test_over_ssh_no_host_is_changed_without_the_override(monkeypatch):
-    def ssh(command, **_):
-        script, output = command[-1], "new old"
-        if "VERSION" in script:
-            output = f"{PREVIOUS_RELEASE if 'previous' in script else VERSION}\npython3.11 x86_64\nid\n"
-        elif "--rollback" in script:
-            rollbacks.append(script)
-            output = "{}"
-        return Mock(returncode=0, stdout=f"A login script's greeting{sshcommand.OUTPUT_MARK}\n{output}".encode())
-
-    rollbacks = []
-    monkeypatch.setattr(subprocess, "run", ssh)
+def test_over_ssh_no_host_is_changed_without_the_override(tmp_path):
+    rollback = tmp_path / "rollback"
+    host = f"""printf "A login script's greeting"; echo {sshcommand.OUTPUT_MARK}
+    case $0 in
+        *previous/VERSION*) printf '{PREVIOUS_RELEASE}\\npython3.11 x86_64\\nid\\n';;
+        *VERSION*) printf '{VERSION}\\npython3.11 x86_64\\nid\\n';;
+        *--rollback*) echo "$0" >{rollback}; echo {{}};;
+        *) echo new old;;
+    esac"""
+    ssh = ["sh", "-c", host]
     with pytest.raises(click.ClickException, match="nothing was changed"):
-        upgrade.over_ssh({"n": ""}, ["ssh"], None, 1, print, checks().before_rollback, [])
-    assert not rollbacks
+        upgrade.over_ssh({"n": ""}, ssh, None, 1, print, checks().before_rollback, [])
+    assert not rollback.exists()
     ignored = ["shrunk-volumes"]
-    upgrade.over_ssh({"n": ""}, ["ssh"], None, 1, print, checks(*ignored).before_rollback, ignored)
-    assert "--ignore-check=shrunk-volumes" in rollbacks[0]
+    upgrade.over_ssh({"n": ""}, ssh, None, 1, print, checks(*ignored).before_rollback, ignored)
+    assert "--ignore-check=shrunk-volumes" in rollback.read_text()
 
 
 @with_shrunk_volume()

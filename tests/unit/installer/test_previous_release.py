@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import json
-import subprocess
 from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
@@ -14,7 +13,6 @@ import pytest
 from steersman.errors import unavailable
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
-from steersman_cli.machine import sshcommand
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
 from steersman_installer import upgrade, upgradeorder
 from steersman_installer.commands.upgradecheck import Checks
@@ -86,17 +84,15 @@ def test_a_member_is_not_upgraded_beside_an_older_one_that_runs_no_agent(tmp_pat
         upgradeorder.check(host, host.layout.releases / "new")
 
 
-def test_over_ssh_no_host_is_rolled_back_past_the_previous_release(monkeypatch):
-    def ssh(command, **_):
-        script, output = command[-1], "new old"
-        assert "--rollback" not in script
-        if "VERSION" in script:
-            output = f"{'0.8.0' if 'previous' in script else PREVIOUS_RELEASE}\npython3.11 x86_64\nid\n"
-        return Mock(returncode=0, stdout=f"{sshcommand.OUTPUT_MARK}\n{output}".encode())
-
-    monkeypatch.setattr(subprocess, "run", ssh)
+def test_over_ssh_no_host_is_rolled_back_past_the_previous_release():
+    host = f"""case $0 in
+        *previous/VERSION*) printf '0.8.0\\npython3.11 x86_64\\nid\\n';;
+        *VERSION*) printf '{PREVIOUS_RELEASE}\\npython3.11 x86_64\\nid\\n';;
+        *--rollback*) exit 1;;
+        *) echo new old;;
+    esac"""
     with pytest.raises(InstallError, match=BACK_THROUGH):
-        upgrade.over_ssh({"n": ""}, ["ssh"], None, 1, print, Mock(), [])
+        upgrade.over_ssh({"n": ""}, ["sh", "-c", host], None, 1, print, Mock(), [])
 
 
 def test_a_playbook_refuses_an_older_host_even_if_the_cluster_cannot_be_read(monkeypatch):

@@ -14,6 +14,7 @@ from steersman.errors import not_found
 from steersman.types import Lease, Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman.version import VERSION
+from steersman_common.text.terminal import printable
 from steersman_installer import member, units
 from steersman_installer.flags import Flags
 from steersman_installer.host import InstallError, Layout
@@ -35,16 +36,23 @@ def test_the_leader_is_upgraded_last_and_an_interrupted_member_goes_first(holder
     assert ["".join(hosts_in_order(client, rollback=back)) for back in (False, True)] == [upgrade, rollback]
 
 
-def test_the_steps_and_the_error_of_each_host_are_shown_under_its_name(capfd) -> None:
+def test_the_steps_and_the_error_of_each_host_are_shown_under_its_name(capsys) -> None:
     host = f"""case $1 in
-        *--rollback*) echo "$0 restarts" >&2; [ $0 = a ] || exit 3; echo '{{"name": "a"}}';;
+        *--rollback*) printf 'restarting\\033\\n' >&2; [ $0 = a ] || exit 3; echo '{{"name": "a"}}';;
         *VERSION*) printf '{VERSION}\\npython3.11 x86_64\\nid\\n';;
-        *) echo new old;;
+        *) echo banner >&2; echo new old;;
     esac"""
-    ssh, progress = ["sh", "-c", host, "{name}"], partial(print, file=sys.stderr, flush=True)
-    with pytest.raises(InstallError, match=r"b failed: exit status 3\n.* Finished hosts: a$"):
+    ssh, progress = ["sh", "-c", host, "{name}"], partial(print, file=sys.stderr)
+    with pytest.raises(InstallError, match=r"^b failed: .* Finished hosts: a$"):
         over_ssh(dict.fromkeys("abc", ""), ssh, None, 1, progress, Mock(), [])
-    assert capfd.readouterr().err.splitlines() == ["rolling back a", "a restarts", "rolling back b", "b restarts"]
+    step = printable("restarting\033")
+    assert capsys.readouterr().err.splitlines() == ["rolling back a", f"a: {step}", "rolling back b", f"b: {step}"]
+
+
+def test_the_reason_is_shown_if_a_host_cannot_be_reached(capsys) -> None:
+    with pytest.raises(InstallError, match=r"^a failed: .* Finished hosts: none$"):
+        over_ssh({"a": ""}, ["sh", "-c", "echo no route >&2; exit 255"], None, 1, print, Mock(), [])
+    assert capsys.readouterr().err == "a: no route\n"
 
 
 def test_a_host_that_the_upgrade_did_not_reach_is_not_rolled_back() -> None:
