@@ -297,7 +297,7 @@ def _upgrade_all(
 ) -> None:
     from steersman import Client, config
     from steersman_cli.machine.progress import timed
-    from steersman_installer import upgrade as steps
+    from steersman_installer import sshupgrade as steps
     from steersman_installer import upgradeorder
     from steersman_installer.packing import Release
 

@@ -14,7 +14,7 @@ from steersman_cli.machine import sshcommand
 from steersman_installer import units
 from steersman_installer.flags import Flags
 from steersman_installer.host import DEFAULT_TIMEOUT_S, FILES
-from steersman_installer.upgrade import AS_ROOT
+from steersman_installer.sshupgrade import AS_ROOT
 
 SCRIPT: Final = FILES / "upgrade-facts.sh"
 PARALLEL_HOSTS: Final = 8  # below the 10 unauthenticated connections that sshd accepts on a jump host

@@ -22,7 +22,7 @@ from steersman_common.pods.stopping import STOPPED_WORKLOAD
 from steersman_common.settings import spelled_out
 from steersman_common.volumes import failover, local
 from steersman_common.volumes.data import FROM_LIVE_COPY, HELD
-from steersman_installer import upgrade
+from steersman_installer import sshupgrade
 from steersman_installer.commands.upgradecheck import Checks
 from steersman_installer.upgradecheck import downgrade
 from steersman_installer.upgradecheck.report import STARTED
@@ -78,10 +78,10 @@ def test_over_ssh_no_host_is_changed_without_the_override(tmp_path):
     esac"""
     ssh = ["sh", "-c", host]
     with pytest.raises(click.ClickException, match="nothing was changed"):
-        upgrade.over_ssh({"n": ""}, ssh, None, 1, print, checks().before_rollback, [])
+        sshupgrade.over_ssh({"n": ""}, ssh, None, 1, print, checks().before_rollback, [])
     assert not rollback.exists()
     ignored = ["shrunk-volumes"]
-    upgrade.over_ssh({"n": ""}, ssh, None, 1, print, checks(*ignored).before_rollback, ignored)
+    sshupgrade.over_ssh({"n": ""}, ssh, None, 1, print, checks(*ignored).before_rollback, ignored)
     assert "--ignore-check=shrunk-volumes" in rollback.read_text()
 
 

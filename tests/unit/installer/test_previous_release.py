@@ -14,7 +14,7 @@ from steersman.errors import unavailable
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
 from steersman_common.cluster.versions import PREVIOUS_RELEASE
-from steersman_installer import upgrade, upgradeorder
+from steersman_installer import sshupgrade, upgrade, upgradeorder
 from steersman_installer.commands.upgradecheck import Checks
 from steersman_installer.flags import Flags
 from steersman_installer.host import Host, InstallError, Layout
@@ -92,7 +92,7 @@ def test_over_ssh_no_host_is_rolled_back_past_the_previous_release():
         *) echo new old;;
     esac"""
     with pytest.raises(InstallError, match=BACK_THROUGH):
-        upgrade.over_ssh({"n": ""}, ["sh", "-c", host], None, 1, print, Mock(), [])
+        sshupgrade.over_ssh({"n": ""}, ["sh", "-c", host], None, 1, print, Mock(), [])
 
 
 def test_a_playbook_refuses_an_older_host_even_if_the_cluster_cannot_be_read(monkeypatch):

@@ -19,7 +19,7 @@ from steersman_installer import member, units
 from steersman_installer.flags import Flags
 from steersman_installer.host import InstallError, Layout
 from steersman_installer.rollback import SAVED_FILE, Configuration, flags_for, report_changes
-from steersman_installer.upgrade import hosts_in_order, not_upgraded, over_ssh
+from steersman_installer.sshupgrade import hosts_in_order, not_upgraded, over_ssh
 
 OLD, NEW = "192.0.2.1", "192.0.2.2"
 
