@@ -30,6 +30,7 @@ PYTHON: Final = VENV / "bin" / "python"
 STAMP: Final = VENV / ".stamp"
 HALF_MADE: Final = VENV / ".half-made"  # left by a run that was killed
 LOCK_FILE: Final = "installer/steersman_installer/requirements.lock"
+GRAFANA: Final = "monitoring/steersman_monitoring/grafana"
 INPUTS: Final = (
     LOCK_FILE,
     "pyproject.toml",
@@ -78,7 +79,7 @@ def say(message: str) -> None:
 def fingerprint() -> str:
     """A digest of the files that decide what is installed."""
     paths = [ROOT / name for name in INPUTS]
-    for pattern in ("proto/**/*.proto", "monitoring/steersman_monitoring/grafana/**/*.py"):
+    for pattern in ("proto/**/*.proto", f"{GRAFANA}/**/*.py"):
         paths += sorted(ROOT.glob(pattern))
     return hashlib.sha256(b"".join(path.read_bytes() for path in paths) + bytes(ROOT)).hexdigest()[:16]
 
@@ -191,7 +192,7 @@ def main(kind: str) -> None:
     os.chdir(ROOT)
     os.environ["PIP_DISABLE_PIP_VERSION_CHECK"] = "1"
     digest = fingerprint()
-    has_dashboards = (ROOT / "monitoring/grafana/dashboards").is_dir()  # `git clean` may have deleted them
+    has_dashboards = (ROOT / GRAFANA / "dashboards").is_dir()  # `git clean` may have deleted them
     if has_dashboards and is_usable() and STAMP.exists() and STAMP.read_text() in (f"{digest}-{kind}", f"{digest}-dev"):
         if runs_this_clone():
             compile_bytecode(libraries=False)  # `git pull` may have changed our sources
