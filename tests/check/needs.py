@@ -49,7 +49,7 @@ NEEDS = {
     "qemu-arm64": _packages(*ARM64_PACKAGES),
     "qemu-kernel": _packages("qemu-system-x86", "e2fsprogs", "ipvsadm", "kmod", "nbdkit", "xfsprogs"),
     "mmdebstrap": _packages("mmdebstrap", "debian-archive-keyring"),
-    "vagrant": _packages("qemu-utils", "vagrant", "vagrant-libvirt"),
+    "vagrant": _packages("ansible-core", "qemu-utils", "rsync", "vagrant", "vagrant-libvirt"),
     "wireguard": _packages("wireguard-go", "wireguard-tools"),
     "history": Need(
         "git rev-parse --is-shallow-repository | grep false", "get the releases with git fetch --unshallow"

@@ -11,7 +11,7 @@ from scripts import setup_venv
 def test_missing_dashboards_are_generated_again(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PIP_DISABLE_PIP_VERSION_CHECK", "1")
-    dashboards = tmp_path / "monitoring" / "grafana" / "dashboards"
+    dashboards = tmp_path / "monitoring/steersman_monitoring/grafana/dashboards"  # without the link monitoring/grafana
     with mock.patch.multiple(
         setup_venv,
         ROOT=tmp_path,

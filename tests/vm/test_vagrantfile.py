@@ -152,6 +152,25 @@ def test_a_windows_checkout_is_packed_like_any_other(tmp_path: Path) -> None:
             assert file.read() == (ROOT / entry.name).read_bytes(), entry.name
 
 
+def test_generated_dashboards_are_no_reason_to_build_again(tmp_path: Path) -> None:
+    """A box is made from a clone that has them, and used with one that may not."""
+    checkout = workstation.windows_checkout(tmp_path / "checkout")
+    (checkout / "scripts/build-release").write_text("#!/bin/sh\n")
+    dashboard = checkout / "monitoring/steersman_monitoring/grafana/dashboards/cluster.json"
+    release = tmp_path / "steersman/build/steersman-release.tar.gz"
+    for file in (dashboard, release):
+        file.parent.mkdir(parents=True)
+        file.touch()
+    build = (
+        "ruby checkout/scripts/vagrant/sources.rb sources.tar.gz; mkdir unpacked; tar -xmzf sources.tar.gz -C unpacked; "
+        "HOME=$PWD unpacked/scripts/vagrant/build"
+    )
+    subprocess.run(["sh", "-ec", build], cwd=tmp_path, check=True)
+    dashboard.unlink()
+    subprocess.run(["sh", "-ec", build], cwd=tmp_path, check=True)
+    assert release.exists()
+
+
 @pytest.fixture
 def mirror(tmp_path: Path) -> Path:
     """A directory like Debian's, with an empty image."""
