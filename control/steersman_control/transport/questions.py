@@ -39,6 +39,7 @@ class Unchecked:
     reason: str
 
     is_timeout: bool = False
+    is_unreachable: bool = False  # the question did not reach an agent
     is_simulated: bool = False  # the node belongs to a test cluster
 
     def finding(self, step: str) -> Finding:
@@ -57,7 +58,7 @@ async def ask_agent(open_stream: OpenStream, node: str, question: Question, time
     except TimeoutError:
         return Unchecked("it did not answer in time", is_timeout=True)
     except ApiError as error:
-        return Unchecked(error.message, is_simulated=has_cause(error, NODE_SIMULATED))
+        return Unchecked(error.message, is_unreachable=True, is_simulated=has_cause(error, NODE_SIMULATED))
 
 
 async def ask_each(nodes: Iterable[NodeT], ask: Callable[[NodeT], Awaitable[AnswerT]]) -> list[AnswerT]:
