@@ -6,6 +6,7 @@ The systemd units are the only record of a host's configuration: later runs read
     commands/     `steer cluster init`, `join`, `upgrade`, `uninstall`, `restore` and `recover --apply`
     steps.py      the same steps as JSON requests, for Ansible
     setup.py, upgrade.py, uninstall.py    the order of the steps for each command
+    sshupgrade.py                         an upgrade of all hosts, from a workstation
     quorum.py, restore.py, peers.py       recovery after a lost quorum, and restore from a backup
     reconnect.py, move.py, nodes.py       a host's new address
     preflight.py, hostfacts.py            the checks before any change

@@ -82,8 +82,8 @@ def not_upgraded(links: dict[str, list[str]]) -> set[str]:
     return behind
 
 
-def _run_script(login: Sequence[str], name: str, script: str, stdin: Path | None, *, shows_steps: bool) -> str | None:
-    """Return the output of a script on a host, or None if it fails.
+def _run_script(login: Sequence[str], name: str, script: str, stdin: Path | None, *, shows_steps: bool) -> str:
+    """Return the output of a script on a host. Raises CalledProcessError.
 
     Its standard error is printed as it arrives with `shows_steps`, and otherwise after a failure.
     """
@@ -91,16 +91,20 @@ def _run_script(login: Sequence[str], name: str, script: str, stdin: Path | None
     held: list[str] = []
     show = partial(click.echo, err=True)
     report = show if shows_steps else held.append
-    with (stdin or Path("/dev/null")).open("rb") as source, tempfile.TemporaryFile("w+", errors="replace") as output:
-        with subprocess.Popen(command, stdin=source, stdout=output, stderr=subprocess.PIPE, errors="replace") as ssh:
-            for line in ssh.stderr or ():
-                report(f"{name}: {printable(line.rstrip())}")
+    with (stdin or Path("/dev/null")).open("rb") as source, tempfile.TemporaryFile() as output:
+        with subprocess.Popen(command, stdin=source, stdout=output, stderr=subprocess.PIPE) as ssh:
+            try:
+                for line in ssh.stderr or ():
+                    report(f"{name}: {printable(line.decode(errors='replace').rstrip())}")
+                ssh.wait()
+            finally:
+                ssh.kill()  # after an interrupt, it would go on to upgrade the host
         if ssh.returncode != 0:
-            for line in held:
-                show(line)
-            return None
+            for message in held:
+                show(message)
+            raise subprocess.CalledProcessError(ssh.returncode, command)
         output.seek(0)
-        return sshcommand.own_output(output.read())
+        return sshcommand.own_output(output.read().decode(errors="replace"))
 
 
 def over_ssh(
@@ -118,13 +122,16 @@ def over_ssh(
     """
 
     def on(name: str, script: str, stdin: Path | None = None, *, shows_steps: bool = False) -> str:
-        output = _run_script(sshcommand.for_host(ssh, name, hosts[name]), name, script, stdin, shows_steps=shows_steps)
-        if output is None:
+        try:
+            return _run_script(
+                sshcommand.for_host(ssh, name, hosts[name]), name, script, stdin, shows_steps=shows_steps
+            )
+        except subprocess.CalledProcessError as error:
             finished = ", ".join(result["name"] for result in results) or "none"
             raise InstallError(
-                f"{name} failed: see its messages above. The remaining hosts were not changed. Finished hosts: {finished}"
-            )
-        return output
+                f"{name} failed with exit status {error.returncode}: see its messages above. The remaining hosts were "
+                f"not changed. Finished hosts: {finished}"
+            ) from None
 
     def platform_of(name: str) -> packing.Platform:
         python = on(name, NEW_PYTHON).strip().rpartition("/python")[2]

@@ -15,7 +15,7 @@ from steersman.types import Lease, Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman.version import VERSION
 from steersman_common.text.terminal import printable
-from steersman_installer import member, units
+from steersman_installer import member, sshupgrade, units
 from steersman_installer.flags import Flags
 from steersman_installer.host import InstallError, Layout
 from steersman_installer.rollback import SAVED_FILE, Configuration, flags_for, report_changes
@@ -43,16 +43,25 @@ def test_the_steps_and_the_error_of_each_host_are_shown_under_its_name(capsys) -
         *) echo banner >&2; echo new old;;
     esac"""
     ssh, progress = ["sh", "-c", host, "{name}"], partial(print, file=sys.stderr)
-    with pytest.raises(InstallError, match=r"^b failed: .* Finished hosts: a$"):
+    with pytest.raises(InstallError, match=r"^b failed with exit status 3: .* Finished hosts: a$"):
         over_ssh(dict.fromkeys("abc", ""), ssh, None, 1, progress, Mock(), [])
     step = printable("restarting\033")
     assert capsys.readouterr().err.splitlines() == ["rolling back a", f"a: {step}", "rolling back b", f"b: {step}"]
 
 
 def test_the_reason_is_shown_if_a_host_cannot_be_reached(capsys) -> None:
-    with pytest.raises(InstallError, match=r"^a failed: .* Finished hosts: none$"):
+    with pytest.raises(InstallError, match=r"^a failed with exit status 255: .* Finished hosts: none$"):
         over_ssh({"a": ""}, ["sh", "-c", "echo no route >&2; exit 255"], None, 1, print, Mock(), [])
     assert capsys.readouterr().err == "a: no route\n"
+
+
+def test_the_login_does_not_outlive_the_command(monkeypatch, tmp_path) -> None:
+    monkeypatch.setattr(sshupgrade, "printable", Mock(side_effect=SystemExit))
+    upgraded = tmp_path / "upgraded"
+    login = f"import os, time; os.write(2, b'connected\\n'); time.sleep(60); os.mkdir('{upgraded}')"
+    with pytest.raises(SystemExit):
+        over_ssh({"a": ""}, [sys.executable, "-c", login], None, 1, print, Mock(), [])
+    assert not upgraded.exists()
 
 
 def test_a_host_that_the_upgrade_did_not_reach_is_not_rolled_back() -> None:
