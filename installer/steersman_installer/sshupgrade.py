@@ -98,7 +98,7 @@ def _run_script(login: Sequence[str], name: str, script: str, stdin: Path | None
                     report(f"{name}: {printable(line.decode(errors='replace').rstrip())}")
                 ssh.wait()
             finally:
-                ssh.kill()  # after an interrupt, it would go on to upgrade the host
+                ssh.kill()  # after an interrupt, it would go on to send the archive
         if ssh.returncode != 0:
             for message in held:
                 show(message)

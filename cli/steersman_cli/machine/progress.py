@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 
 import click
 
@@ -17,6 +18,7 @@ def timed() -> Progress:
     begin = clock.monotonic()
 
     def progress(text: str) -> None:
-        click.echo(f"{clock.monotonic() - begin:6.2f} s  {text}", err=True)
+        with suppress(OSError):  # a host must finish or revert its upgrade even if the SSH connection is lost
+            click.echo(f"{clock.monotonic() - begin:6.2f} s  {text}", err=True)
 
     return progress
