@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from steersman._client.results import WriteResult, batch_result, write_result
 from steersman.client import AsyncClient
@@ -15,8 +15,6 @@ from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.framework.onechange import CommandTransport
 
-T = TypeVar("T")
-R = TypeVar("R")
 Write = pb.ApplyRequest | pb.DeleteRequest  # those that are safe to repeat
 
 # The writes that a member leaves for the next call are sent again, so a call has about as many as it can carry out.
@@ -128,20 +126,3 @@ async def send_alone(client: AsyncClient, write: Write, timeout: float) -> Write
         return write_result(await client.transport.unary("Objects", method, write, timeout=timeout))
     except ApiError as error:
         return WriteResult("", None, (), error)
-
-
-async def read_all(read: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:
-    """Return the result of `read` for each item. Several run at once, and the first error in their order is raised."""
-    slots = asyncio.Semaphore(CONCURRENT_READS)
-
-    async def in_slot(item: T) -> R:
-        async with slots:
-            return await read(item)
-
-    tasks = [asyncio.ensure_future(in_slot(item)) for item in items]
-    try:
-        return [await task for task in tasks]
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)

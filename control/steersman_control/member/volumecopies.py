@@ -23,6 +23,7 @@ from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
+from steersman_common.process.concurrency import map_concurrently
 from steersman_common.volumes import inplace, local
 from steersman_common.volumes.copies import competing_copies
 from steersman_common.volumes.data import HELD, awaits_acceptance, is_provisioned
@@ -46,7 +47,7 @@ from steersman_control.sessions.feed import Feeds
 from steersman_control.store import rebase
 from steersman_control.store.interface import Cause, Conflicted, Put, Store, Txn
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import ListVolumes, ask_agent, ask_each
+from steersman_control.transport.questions import NODES_AT_ONCE, ListVolumes, ask_agent
 
 log = logging.getLogger(__name__)
 
@@ -212,7 +213,7 @@ class CopySearch:
     async def _listing(self) -> Listing:
         parents = class_directories((await self._client.list("storageclasses")).items)
         nodes = self._feeds.nodes.list()
-        answers = await ask_each(nodes, lambda node: self._disks_of(node, parents))
+        answers = await map_concurrently(lambda node: self._disks_of(node, parents), nodes, NODES_AT_ONCE)
         earlier_trash = [from_trash(trashed) for trashed in await self._client.list(TrashedVolume)]
         stored = (await self._client.list(VOLUMES)).items
         trash = [from_trash(trashed) for trashed in await self._client.list(TrashedVolume)]

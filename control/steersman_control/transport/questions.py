@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 import msgspec
@@ -17,10 +16,7 @@ from steersman.v1.streams_pb2 import InspectStart, PageStart, StreamFrame
 from steersman_common.nodes import inspections
 from steersman_control.transport.duplex import Duplex, OpenStream
 
-MAX_CONCURRENT: Final = 32  # nodes that one call asks at a time
-
-NodeT = TypeVar("NodeT")
-AnswerT = TypeVar("AnswerT")
+NODES_AT_ONCE: Final = 32  # for a question to many nodes
 
 
 class ListVolumes(NamedTuple):
@@ -39,7 +35,6 @@ class Unchecked:
     reason: str
 
     is_timeout: bool = False
-    is_unreachable: bool = False  # the question did not reach an agent
     is_simulated: bool = False  # the node belongs to a test cluster
 
     def finding(self, step: str) -> Finding:
@@ -52,24 +47,13 @@ async def ask_agent(open_stream: OpenStream, node: str, question: Question, time
         async with asyncio.timeout(timeout_s):
             duplex = await open_stream(_first_frame(node, question))
             try:
-                return await _reply(duplex, node)
+                return await _reply(duplex)
             finally:
                 await duplex.close()
     except TimeoutError:
         return Unchecked("it did not answer in time", is_timeout=True)
     except ApiError as error:
-        return Unchecked(error.message, is_unreachable=True, is_simulated=has_cause(error, NODE_SIMULATED))
-
-
-async def ask_each(nodes: Iterable[NodeT], ask: Callable[[NodeT], Awaitable[AnswerT]]) -> list[AnswerT]:
-    """Call `ask` for several nodes at a time, and return the answers in the order of the nodes."""
-    slots = asyncio.Semaphore(MAX_CONCURRENT)
-
-    async def in_slot(node: NodeT) -> AnswerT:
-        async with slots:
-            return await ask(node)
-
-    return await asyncio.gather(*map(in_slot, nodes))
+        return Unchecked(error.message, is_simulated=has_cause(error, NODE_SIMULATED))
 
 
 def _first_frame(node: str, question: Question) -> StreamFrame:
@@ -79,7 +63,7 @@ def _first_frame(node: str, question: Question) -> StreamFrame:
     return StreamFrame(inspect=InspectStart(node=node, question=msgspec.json.encode(question)))
 
 
-async def _reply(duplex: Duplex, node: str) -> bytes | Unchecked:
+async def _reply(duplex: Duplex) -> bytes | Unchecked:
     reply = b""
     while (frame := await duplex.receive()) is not None:
         if frame.HasField("exit"):
@@ -87,4 +71,4 @@ async def _reply(duplex: Duplex, node: str) -> bytes | Unchecked:
         if frame.HasField("refused"):
             return Unchecked(frame.refused.message)
         reply += frame.stdout
-    return Unchecked(f"the connection to node {node} was lost")
+    return Unchecked("the connection to the node was lost")

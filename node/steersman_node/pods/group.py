@@ -19,6 +19,7 @@ from steersman.types.core import Container
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import default_waiting_state, outcome
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
+from steersman_common.process.cancellation import first_of
 from steersman_node.pods import plan, sandbox
 from steersman_node.pods.container import ContainerWorker
 from steersman_node.pods.context import PodContext, Stopping
@@ -49,12 +50,8 @@ class ContainerGroup:
         while True:
             if self._pod.local.restarting:
                 await self._reset_all()
-            sequence, restart = asyncio.ensure_future(self._run_in_order()), asyncio.ensure_future(self._restart.wait())
-            try:
-                await asyncio.wait({sequence, restart}, return_when=asyncio.FIRST_COMPLETED)
-            finally:
-                sequence.cancel()
-                restart.cancel()
+            sequence = asyncio.ensure_future(self._run_in_order())
+            await first_of(sequence, self._restart.wait())
             if not self._pod.local.restarting:
                 return sequence.result()
 

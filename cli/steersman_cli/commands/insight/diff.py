@@ -23,7 +23,7 @@ from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.manifests import Manifest, files_option, read_manifests, recursive_option, targets_of
 from steersman_cli.framework.options import ignored_option
 from steersman_cli.framework.output import DATA_FORMATS, formats_option, headers_option, print_data, print_rows
-from steersman_cli.framework.roundtrips import read_all
+from steersman_cli.framework.roundtrips import CONCURRENT_READS
 from steersman_cli.framework.session import (
     FIELD_MANAGER,
     Session,
@@ -36,6 +36,7 @@ from steersman_cli.framework.session import (
 from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.changes import IGNORED, LAST_APPLIED, changes
 from steersman_common.notfound import ignoring
+from steersman_common.process.concurrency import map_concurrently
 from steersman_common.text.durations import human_duration
 from steersman_common.text.terminal import printable
 
@@ -140,7 +141,8 @@ async def _pairs_for_manifests(
             live = await client.get(target.key, manifest.name, namespace, timeout=session.timeout)
         return live, planned.document
 
-    return await read_all(pair_of, zip(manifests, await targets_of(session, client, manifests), strict=True))
+    targets = await targets_of(session, client, manifests)
+    return await map_concurrently(pair_of, zip(manifests, targets, strict=True), CONCURRENT_READS)
 
 
 async def _pairs_over_time(

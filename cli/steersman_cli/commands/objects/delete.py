@@ -19,9 +19,10 @@ from steersman_cli.framework.manifests import select_manifests
 from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.rawoption import raw_option
-from steersman_cli.framework.roundtrips import OrderedWrites, read_all
+from steersman_cli.framework.roundtrips import CONCURRENT_READS, OrderedWrites
 from steersman_cli.framework.session import Session, Target, label_of, qualified
 from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
+from steersman_common.process.concurrency import map_concurrently
 
 FORCE_WARNING: Final = (
     "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. "
@@ -126,7 +127,7 @@ class Deletion:
 
         try:
             async with asyncio.timeout(self.timeout or None):
-                await read_all(wait, terminating)
+                await map_concurrently(wait, terminating, CONCURRENT_READS)
         except TimeoutError:
             first = next((each for each in terminating if each.uid not in gone), terminating[-1])
             awaited = f"{first.target.info.plural}/{first.name}"

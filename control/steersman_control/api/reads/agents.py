@@ -69,8 +69,8 @@ class AgentLink:
             return self._silent[node]
         timeout_s = min(self._deadline - self._loop.time(), QUESTION_TIMEOUT_S)
         reply = await ask_agent(self._open_stream, node, question, timeout_s)
-        if isinstance(reply, Unchecked) and (reply.is_timeout or reply.is_unreachable):
-            reply = replace(reply, reason=f"node {node} cannot be asked: {reply.reason}")
+        if isinstance(reply, Unchecked):
+            reply = replace(reply, reason=f"the question to node {node} failed: {reply.reason}")
             if reply.is_timeout:
                 self._silent[node] = reply
         return reply

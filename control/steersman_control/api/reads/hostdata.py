@@ -16,13 +16,14 @@ from steersman.types import Node
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.cluster import versions
 from steersman_common.nodes.inspections import TOO_OLD, SurveyData
+from steersman_common.process.concurrency import map_concurrently
 from steersman_common.volumes import hostdata
 from steersman_common.volumes.hostdata import DockerData, Findings, NodeFacts, Silence, Survey
 from steersman_control.api.authorization import Access, require
 from steersman_control.api.context import ApiContext
 from steersman_control.ca.identity import Caller
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import Unchecked, ask_agent, ask_each
+from steersman_control.transport.questions import NODES_AT_ONCE, Unchecked, ask_agent
 
 MAX_NAMES: Final = 1_000  # of volumes, directories and services in one survey
 NODE_TIMEOUT_S: Final = hostdata.SURVEY_TIMEOUT_S - 10
@@ -79,7 +80,8 @@ async def _ask_all(open_stream: OpenStream, nodes: list[Node], survey: Survey) -
         )
         return await _ask(open_stream, node, question)
 
-    answers = dict(zip((node.name for node in nodes), await ask_each(nodes, ask), strict=True))
+    replies = await map_concurrently(ask, nodes, NODES_AT_ONCE)
+    answers = dict(zip((node.name for node in nodes), replies, strict=True))
     return Findings(
         nodes={name: answer for name, answer in answers.items() if isinstance(answer, NodeFacts)},
         silent={name: answer for name, answer in answers.items() if isinstance(answer, Silence)},

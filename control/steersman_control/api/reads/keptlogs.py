@@ -29,6 +29,7 @@ from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.nodes.inspections import ListKeptLogs, ReadKeptLog
 from steersman_common.pods.keptlogs import KeptLog, KeptPod, KeptPods, Owner, newest, search_for
+from steersman_common.process.concurrency import map_concurrently
 from steersman_control.api import audit
 from steersman_control.api.authorization import Access
 from steersman_control.api.context import ApiContext
@@ -36,7 +37,7 @@ from steersman_control.api.reads import logtails
 from steersman_control.ca.identity import Caller
 from steersman_control.insight.why.cluster.view import KeptLogs
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import Unchecked, ask_agent, ask_each
+from steersman_control.transport.questions import NODES_AT_ONCE, Unchecked, ask_agent
 
 SEARCH_TIMEOUT_S: Final = 20.0  # for all nodes, within a client's default timeout
 NODE_TIMEOUT_S: Final = 8.0  # longer than a member waits for a node that is reconnecting
@@ -78,7 +79,7 @@ class KeptLogReader:
             return _listing(node, await self._ask(node, question, deadline))
 
         nodes = self.nodes()
-        return _merged(dict(zip(nodes, await ask_each(nodes, ask), strict=True)))
+        return _merged(dict(zip(nodes, await map_concurrently(ask, nodes, NODES_AT_ONCE), strict=True)))
 
     async def read(self, request: pb.ReadKeptLogRequest, caller: Caller, timeout_s: float = NODE_TIMEOUT_S) -> bytes:
         """Read one log that `find` has listed. Raises ApiError."""

@@ -10,11 +10,12 @@ from steersman.types.ingress import Ingress
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.cluster import versions
 from steersman_common.nodes.inspections import RESPONSE_TIMEOUT_S, TOO_OLD, CheckHttps
+from steersman_common.process.concurrency import map_concurrently
 from steersman_control.api.context import ApiContext
 from steersman_control.ca.identity import Caller
 from steersman_control.ingress.ingresses import certificates_of
 from steersman_control.transport.duplex import OpenStream
-from steersman_control.transport.questions import Unchecked, ask_agent, ask_each
+from steersman_control.transport.questions import NODES_AT_ONCE, Unchecked, ask_agent
 
 
 async def check_proxies(
@@ -40,7 +41,7 @@ async def check_proxies(
     question = CheckHttps(host, tuple(sorted(existing)) if existing.intersection(secrets[name]) else ())
     nodes = map(Node.from_dict, context.objects("Node", ""))
     asked = [node.name for node in nodes if node.ready and versions.of_agent(node.status.node_info.kubelet_version)]
-    delays = await ask_each(asked, lambda node: _delay(open_stream, node, question))
+    delays = await map_concurrently(lambda node: _delay(open_stream, node, question), asked, NODES_AT_ONCE)
     return pb.CheckProxiesResponse(delays={node: delay for node, delay in zip(asked, delays, strict=True) if delay})
 
 

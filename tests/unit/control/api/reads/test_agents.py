@@ -17,14 +17,14 @@ from steersman_control.transport.questions import ListVolumes
     ("outcome", "reason", "attempts"),
     [
         (StreamFrame(refused={"message": "no such Service"}), "no such Service", 2),
-        (unavailable("there is no leader"), "node a cannot be asked: there is no leader", 2),
-        (TimeoutError(), "node a cannot be asked: it did not answer in time", 1),
+        (unavailable("there is no leader"), "there is no leader", 2),
+        (TimeoutError(), "it did not answer in time", 1),
     ],
 )
-async def test_only_a_node_that_does_not_answer_is_blamed(outcome, reason, attempts):
+async def test_the_reason_names_the_node_and_only_a_silent_one_is_not_asked_again(outcome, reason, attempts):
     open_stream = AsyncMock(return_value=AsyncMock(receive=AsyncMock(side_effect=[outcome] * 2)))
     link = AgentLink(Mock(), Mock(), open_stream, Mock())
     for _ in range(2):
         (reply,) = await asyncio.to_thread(link.ask, [("a", ListVolumes(()))])
-        assert reply.reason == reason
+        assert reply.reason == f"the question to node a failed: {reason}"
     assert open_stream.await_count == attempts
