@@ -3,6 +3,7 @@
 #
 # It uses nothing but Vagrant's SSH connection. Shared folders would need guest additions, rsync or NFS on the workstation.
 require "json"
+require "set"
 require "shellwords"
 require "tmpdir"
 require_relative "error"
@@ -13,8 +14,10 @@ require_relative "sources"
 module Steersman
   class Provisioner < Vagrant.plugin("2", :provisioner)
     RETRY = "Fix the cause, then run `vagrant up --provision`.".freeze
+    PROVISIONED = Set.new # by this command. With libvirt, `vagrant up --provision` asks twice for a running machine.
 
     def provision
+      return unless PROVISIONED.add?(@machine.name)
       Progress.start(@machine.env.ui)
       problem = internet_problem(@machine)
       @machine.ui.warn("Warning: #{problem}\n#{internet_advice}") if problem # a machine may already have all that it needs

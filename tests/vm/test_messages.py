@@ -159,6 +159,19 @@ def provisioning_error(home: Path, call: str, *, offline: list[str], has_ansible
     return ruby(home, code)
 
 
+def test_a_command_provisions_each_machine_once(tmp_path: Path) -> None:
+    code = """require "ostruct"
+    environment = machine(:libvirt).env
+    provisioned = []
+    %w[control-1 control-1 node-1 node-1].each do |name|
+      provisioner = Steersman::Provisioner.new(OpenStruct.new(name: name, env: environment), OpenStruct.new)
+      provisioner.define_singleton_method(:internet_problem) { |machine| provisioned << machine.name and nil }
+      provisioner.provision
+    end
+    provisioned"""
+    assert ruby(tmp_path, code) == ["control-1", "node-1"]
+
+
 def test_the_first_build_does_not_start_without_internet(tmp_path: Path) -> None:
     error = provisioning_error(tmp_path, ":build_release", offline=["control-1"], has_ansible=False)
     assert "control-1 has no internet access" in error
