@@ -32,11 +32,12 @@ HOSTS = (3, 1)
 API_ADDRESS = str(SEGMENT[99])
 CONTAINERD_CONFIG = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n'  # as Docker's package has it
 CURRENT = "readlink /opt/steersman/current"
+IS_BROKEN = f"{CURRENT} | grep -q broken && ! ss -ltn | grep -q :6443"
 
 
 def kill_when(site: Site, host: Host, command: str, condition: str) -> None:
-    """Start `steer cluster COMMAND`, and kill it as soon as a shell condition holds."""
-    start = f"setsid steer cluster {command} >/dev/null 2>&1 &"
+    """Start a command, and kill it as soon as a shell condition holds."""
+    start = f"setsid {command} >/dev/null 2>&1 &"
     site.on(host, f"{start} until {condition}; do sleep 0.05; done; kill -KILL -- -$!; wait")
 
 
@@ -243,7 +244,8 @@ def test_upgrades_and_rollbacks_fail_no_request_and_restart_no_container(
         assert releases_in_use(site) == old
         upgraded = upgrade_all(site, str(good))
         assert releases_in_use(site) == {name}, upgraded.stderr
-        kill_when(site, site.topology.controls[1], "upgrade --rollback", f"! {CURRENT} | grep -q {name}")
+        rollback = "steer cluster upgrade --rollback"
+        kill_when(site, site.topology.controls[1], rollback, f"! {CURRENT} | grep -q {name}")
         for _ in range(2):
             rolled_back = upgrade_all(site, "--rollback")
             assert (rolled_back.returncode, releases_in_use(site)) == (0, old), rolled_back.stderr
@@ -255,9 +257,18 @@ def test_upgrades_and_rollbacks_fail_no_request_and_restart_no_container(
 
 def test_a_killed_upgrade_to_a_broken_release_is_rolled_back_when_it_is_repeated(site: Site, broken: Path) -> None:
     host, old = site.topology.controls[2], releases_in_use(site)
-    command = f"upgrade {give(site, host, 'bad.tar.gz', broken.read_bytes())}"
-    kill_when(site, host, command, f"{CURRENT} | grep -q broken && ! ss -ltn | grep -q :6443")
-    assert "This host was rolled back" in fails(site, host, f"steer cluster {command}")
+    command = f"steer cluster upgrade {give(site, host, 'bad.tar.gz', broken.read_bytes())}"
+    kill_when(site, host, command, IS_BROKEN)
+    assert "This host was rolled back" in fails(site, host, command)
+    assert releases_in_use(site) == old
+    assert "steersman-upgrade" not in steer(site, "get leases -n kube-system")
+
+
+def test_an_upgrade_to_a_broken_release_is_rolled_back_after_its_terminal_was_closed(site: Site, broken: Path) -> None:
+    host, old = site.topology.controls[2], releases_in_use(site)
+    command = f"steer cluster upgrade {give(site, host, 'bad.tar.gz', broken.read_bytes())}"
+    kill_when(site, host, f"script -qc 'exec {command}' /dev/null", IS_BROKEN)
+    site.on(host, "while pgrep -f 'steer [c]luster upgrade' >/dev/null; do sleep 0.2; done")
     assert releases_in_use(site) == old
     assert "steersman-upgrade" not in steer(site, "get leases -n kube-system")
 
@@ -290,9 +301,9 @@ def test_uninstall_leaves_nothing_but_the_volumes_that_are_kept(site: Site) -> N
     assert f"still has the nodes {node.name}" in fails(site, last, "steer cluster uninstall --yes")
     site.on(node, "systemctl stop steersman-node containerd; steer cluster uninstall --yes --keep-volumes")
     site.on(last, f"steer delete node {node.name}")
-    uninstall = "uninstall --yes --delete-volumes -o json"
+    uninstall = "steer cluster uninstall --yes --delete-volumes -o json"
     kill_when(site, last, uninstall, "! systemctl is-active --quiet steersman-control")
-    assert json.loads(site.on(last, f"steer cluster {uninstall}"))["clusterDeleted"] is True
+    assert json.loads(site.on(last, uninstall))["clusterDeleted"] is True
     assert site.on(node, f"cat {data}") == "precious\n"
     assert site.on(last, "ls /var/lib/steersman") == ""
     for host in everywhere(site):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -272,6 +273,7 @@ def _upgrade_host(archive: Path | None, rollback: bool, checks: Checks, timeout:
             os.execv(steer, [steer, "cluster", "upgrade", *flags])  # noqa: S606
         if not rollback and directory.resolve() != release.in_use(host):
             checks.before_host(host)
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)  # finish or revert even if the terminal is closed
         result = steps.switch(host, directory, timeout, rollback=rollback)
     runs = "now runs" if result["release"] != result["previousRelease"] else "already runs"
     print_result(host, result, output, f"{result['name']} {runs} release {result['version']} ({result['release']}).")
