@@ -56,8 +56,13 @@ EXCLUDED: Final = {
 }
 CSI: Final = re.compile(r"\[sig-storage\] CSI ")
 # How many specs of a kind may run at once. More of them miss their deadlines.
-# The spec for invariants fails after the suite has ended. As a kind of its own, it shares its process with no other.
-LIMITS: Final = {re.compile(r"Webhook"): 4, CSI: 4, re.compile(r"\[Feature:HPA\]"): 2, re.compile("Invariant"): 1}
+LIMITS: Final = {
+    re.compile("Webhook"): 4,
+    CSI: 4,
+    re.compile(r"\[Feature:HPA\]"): 2,
+    re.compile(r"\[Feature:HPA\].* 5 pods"): 1,  # they request 2.5 cores, and two nodes may have only four
+    re.compile("Invariant"): 1,  # it fails after the suite has ended, so it must share its process with no other
+}
 # These autoscaler specs request or use most of two cores, so they run alone.
 SERIAL: Final = re.compile(r"\[Serial\]|\(configurable tolerance\)|percentage should scale down")
 MAX_BATCH: Final = 12  # specs in one process
