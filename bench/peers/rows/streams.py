@@ -46,10 +46,10 @@ def _rate(script: str, size: Size) -> float:
     rates = []
     for _ in range(size.rounds):
         began = CLOCK.monotonic()
-        arrived = int(run("sh", "-c", script))
+        arrived = run("sh", "-c", script).strip()
         rates.append(size.stream_mb / (CLOCK.monotonic() - began))
-        if arrived != size.stream_mb * 10**6:
-            raise BenchError(f"{arrived:,} of {size.stream_mb * 10**6:,} bytes arrived")
+        if arrived != str(size.stream_mb * 10**6):
+            raise BenchError(f"{size.stream_mb * 10**6} bytes were sent, but the receiver printed {arrived!r}")
     return median(rates)
 
 
