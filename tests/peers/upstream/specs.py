@@ -60,7 +60,8 @@ LIMITS: Final = {
     re.compile("Webhook"): 4,
     CSI: 4,
     re.compile(r"\[Feature:HPA\]"): 2,
-    re.compile(r"\[Feature:HPA\].* 5 pods"): 1,  # they request 2.5 cores, and two nodes may have only four
+    # These request at least two cores, and the two nodes may have only four.
+    re.compile(r"\[Feature:HPA\].*( 5 pods|percentage should scale up|pod limit rate)"): 1,
     re.compile("Invariant"): 1,  # it fails after the suite has ended, so it must share its process with no other
 }
 # These autoscaler specs request or use most of two cores, so they run alone.
