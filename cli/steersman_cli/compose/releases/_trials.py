@@ -64,7 +64,8 @@ async def print_log(client: AsyncClient, service: Service, say: Callable[[str], 
     """Print the end of the log of a service's failed container, before that is removed."""
     started = [each for each in service.current if each.status.state.running or each.exit_code is not None]
     for container in sorted(started, key=lambda each: (each.exit_code is None, each.pod.ready))[:1]:
-        is_restarted = container.status.state.running is not None and container.exit_code is not None
+        # A container that waits for its restart may already run again, with an empty log, when the node is asked.
+        is_restarted = container.status.last_state.terminated is not None and container.state != "exited"
         say(f"service/{container.service}: the end of the log of {container.pod.name}:")
         try:
             async for line in client.logs(container.pod, tail=LOG_LINES, previous=is_restarted):

@@ -9,7 +9,7 @@ from steersman import streams
 from steersman.types import Pod
 from steersman_cli.compose.conversion.convert import CONFIG_HASH, convert
 from steersman_cli.compose.loading.project import Project
-from steersman_cli.compose.releases import _checks, _states
+from steersman_cli.compose.releases import _checks, _states, _trials
 from steersman_cli.compose.releases._waiting import StartError
 from steersman_cli.compose.releases.running import ProjectRunner, UpOptions
 from tests.unit.cli.compose.conftest import converted
@@ -47,6 +47,28 @@ def pod_of(owner, status, **conditions):
 )
 def test_a_container_has_dockers_state(restart, status, summary):
     assert _states.Container(pod_of(workload(restart=restart), status)).summary == summary
+
+
+@pytest.mark.parametrize(
+    ("restart", "status", "previous"),
+    [
+        ("always", CRASHED, True),
+        ("always", CRASHED | EXITED, True),
+        ("always", CRASHED | RUNNING, True),
+        ("always", RUNNING, False),
+        ("", CRASHED | EXITED, False),
+    ],
+)
+async def test_a_failed_release_shows_the_log_of_a_run_that_no_restart_can_replace(restart, status, previous):
+    asked = []
+
+    async def logs(_pod, **options):
+        asked.append(options["previous"])
+        yield "line"
+
+    container = _states.Container(pod_of(workload(restart=restart), status))
+    await _trials.print_log(SimpleNamespace(logs=logs), SimpleNamespace(current=[container]), print)
+    assert asked == [previous]
 
 
 def test_only_those_who_wait_for_health_fail_with_an_unhealthy_service():
