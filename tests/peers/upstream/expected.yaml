@@ -89,8 +89,8 @@
   failure: *only-oom-score
 
 - spec: "[sig-storage] CSI Mock volume attach When CSIDriver AttachRequired changes from true to false should cleanup VolumeAttachment properly [Slow]"
-  cause: machine
-  reason: We do not detach a volume that a node uses. So it passes only on a slow machine, where it replaces the CSIDriver before the node reports that use.
+  cause: difference
+  reason: Its driver mounts only attached volumes, so it passes only if the volume is detached while it is mounted. We never do that.
   failure: 'ControllerPublishVolume must be called|Failed to delete VolumeAttachment'
 
 - spec: "[sig-testing] Invariant Metrics should enable checking invariant metrics"
