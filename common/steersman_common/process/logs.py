@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import logging
 import sys
-from typing import Any
+from typing import Any, Final
+
+GRPC_LOGGER: Final = "grpc._cython.cygrpc"
 
 
 class LineFormatter(logging.Formatter):
@@ -27,11 +29,21 @@ def _gmtime(seconds: float | None = None) -> Any:
     return time.gmtime(seconds)
 
 
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    """Whether a record of gRPC's is about something other than a peer that left while its response was being sent.
+
+    gRPC ignores that failure itself only if it has already noticed that the peer is gone. It sends the end of a response
+    after the method has returned, so no method can catch the error.
+    """
+    return not (record.exc_info and str(record.exc_info[1]).startswith('Failed "execute_batch"'))
+
+
 def setup(level: str = "INFO") -> None:
     """Send every logger's records to standard error."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(LineFormatter())
     logging.basicConfig(level=level, handlers=[handler], force=True)
+    logging.getLogger(GRPC_LOGGER).addFilter(_is_worth_logging)
 
 
 def fields(**pairs: object) -> str:
