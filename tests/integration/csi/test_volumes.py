@@ -463,6 +463,18 @@ def test_a_volume_waits_until_it_is_attached_and_its_driver_hears_what_came_of_t
     assert one.records.in_use() == []
 
 
+def test_a_volume_is_in_use_if_its_attachment_is_left_from_a_driver_that_required_it(node: Any) -> None:
+    one, pod = node(), user("pod")
+    one.claim()
+    one.set_driver(attachRequired=False)
+    name = attachment_name(NAME, "handle-data", "node-1")
+    one.around = replace(one.around, attachments={name: VolumeAttachment.from_dict({"metadata": {"name": name}})})
+    one.volumes.set_up(pod, one.around)
+    assert one.records.in_use() == [f"kubernetes.io/csi/{NAME}^handle-data"]
+    one.tear_down(pod.uid)
+    assert one.records.in_use() == []
+
+
 def test_a_volume_that_was_detached_by_force_is_not_mounted_after_a_boot(node: Any, monkeypatch: Any) -> None:
     one, pod = node(), user("pod")
     one.claim()

@@ -3,8 +3,9 @@
 A volume is identified by its driver and handle, because several PersistentVolumes may name it. An attachment that has
 outlived all of them is detached by the same rules.
 
-If a CSIDriver is created again with `attachRequired: false`, a mounted volume stays attached until its pods end.
-Kubernetes detaches it at once, which could lose data.
+If a CSIDriver is created again with `attachRequired: false`, an attached volume stays attached until its pods end.
+Kubernetes detaches it at once, which could lose data. A later pod does not wait for that detach, because the attacher
+may have been uninstalled.
 """
 
 from __future__ import annotations
@@ -28,7 +29,6 @@ from steersman_control.controllers.framework.controller import Controller, Contr
 from steersman_control.controllers.nodes.nodelifecycle import node_of
 from steersman_control.controllers.storage.attaching import View, attachment_name_of, reconcile
 from steersman_control.scheduler.pod import claims_of
-from steersman_control.scheduler.volumes import requires_attaching
 from steersman_control.views.kinds import Pod
 
 NAME: Final = "attachdetach-controller"
@@ -205,10 +205,8 @@ class AttachDetachController(Controller[str, View]):
         for name, attachment in attachments.items():
             if name in pods or attachment.deleting:
                 self._idle.pop(attachment.uid, None)
-            else:
-                idle[name] = self._idle.setdefault(attachment.uid, self._clock.now())
-            if attachment.deleting or (name in pods and requires_attaching(driver)):
                 continue
+            idle[name] = self._idle.setdefault(attachment.uid, self._clock.now())
             # Read the node live, not from a cache: data safety depends on what it has mounted.
             if node := await or_none(self._client.get(Node, name)):
                 nodes[name] = node

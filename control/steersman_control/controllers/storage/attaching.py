@@ -52,7 +52,7 @@ class View:
         driver: None if there is no CSIDriver object. The volume then requires attaching.
         pods: the pods that use the volume, by node.
         attachments: the attachments that this controller created, by node. Users' attachments are left alone.
-        nodes: the nodes of unneeded attachments, read from the API, and later than `attachments`.
+        nodes: the nodes with an attachment but no pod, read from the API, and later than `attachments`.
         idle: when each attachment became unneeded, by node.
         status_changed: the nodes whose attachment has a new status from the driver.
         volumes_by_node: the PersistentVolume that a node's pods use. It defaults to `volume`.
@@ -75,12 +75,14 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     plan = Plan()
     needed = view.pods.keys() if requires_attaching(view.driver) else set()
     for node, attachment in view.attachments.items():
-        if node in view.status_changed:
-            _record_outcome(view, attachment, plan)
         if node in needed:
+            if node in view.status_changed:
+                _record_outcome(view, attachment, plan)
             _cancel_detach(attachment, plan)
             _record_silence(view, attachment, now, plan)
-        elif not attachment.deleting and _may_detach(view, attachment, now, plan):
+        elif node in view.pods and _may_be_attached(attachment):  # the driver used to require attaching
+            _cancel_detach(attachment, plan)
+        elif not attachment.deleting and (node in view.pods or _may_detach(view, attachment, now, plan)):
             _detach(attachment, plan)
     for node in sorted(needed - view.attachments.keys() - view.unreachable):
         volume = view.volumes_by_node.get(node, view.volume)
@@ -102,15 +104,20 @@ def attachment_name_of(volume_in_use: str, node: str) -> str:
     return attachment_name(plugin_and_driver.rpartition("/")[2], handle, node)
 
 
+def _may_be_attached(attachment: VolumeAttachment) -> bool:
+    """Whether an attacher has begun its work. It adds its finalizer before it calls the driver."""
+    return bool(attachment.metadata.finalizers) or attachment.status.attached
+
+
 def _may_detach(view: View, attachment: VolumeAttachment, now: dt.datetime, plan: Plan) -> bool:
-    """Whether a volume that no pod needs can be detached from a node."""
+    """Whether a volume can be detached from a node that has none of its pods."""
     node_name = attachment.spec.node_name
     node = view.nodes.get(node_name)
     if node is not None:
         in_use = {attachment_name_of(name, node_name) for name in node.status.volumes_in_use}
         if attachment.name not in in_use or any(taint.key == OUT_OF_SERVICE for taint in node.spec.taints):
             return True
-    if node_name in view.pods or (node is not None and node.ready):
+    if node is not None and node.ready:
         return False
     remaining_s = FORCE_S - (now - view.idle.get(node_name, now)).total_seconds()
     if remaining_s > 0:
@@ -145,7 +152,7 @@ def _attachment(volume: PersistentVolume, source: CSIVolumeSource, node: str) ->
 def _record_outcome(view: View, attachment: VolumeAttachment, plan: Plan) -> None:
     """Record the outcome of attaching the volume as an event on its pods."""
     name, status = attachment.spec.source.persistent_volume_name, attachment.status
-    for pod in view.pods.get(attachment.spec.node_name, ()):
+    for pod in view.pods[attachment.spec.node_name]:
         if status.attached:
             text = f'AttachVolume.Attach succeeded for volume "{name}" '
             plan.add(RecordEvent(reference(pod), NORMAL, "SuccessfulAttachVolume", text))

@@ -91,10 +91,11 @@ class CSIPlugin(VolumePlugin):
         if reason := lifecycle_refusal(publish.driver, csi_driver, is_ephemeral=publish.is_ephemeral):
             raise ConfigError(reason)
         if request.is_attached(publish, csi_driver):
-            self._hold_attachment(publish, record, driver, csi_driver)
-        elif record.attached and not record.may_be_mounted:  # the driver no longer requires attaching
-            record.attached = False
-            self._agent.released()
+            self._check_attached(publish, driver, csi_driver)
+            self._hold_attachment(publish, record)
+            self._check_attached(publish, driver, csi_driver)  # a detach may have begun before the announcement
+        elif request.attachment(publish, self._agent.node) is not None:  # the driver used to require attaching
+            self._hold_attachment(publish, record)
         attachment = request.publish_context(publish, self._agent.node)
         self._expander.note_size(publish, record)
         if driver.can(Capability.STAGE_UNSTAGE_VOLUME) and not publish.is_ephemeral and record.staged != "done":
@@ -106,17 +107,13 @@ class CSIPlugin(VolumePlugin):
             give_to_pod(publish.target, publish.use.pod)
         self._expander.expand(publish, record)
 
-    def _hold_attachment(
-        self, publish: PublishRequest, record: VolumeRecord, driver: Driver, csi_driver: CSIDriver | None
-    ) -> None:
-        """Make sure that a volume is attached, and that the control plane will not detach it."""
-        self._check_attached(publish, driver, csi_driver)
+    def _hold_attachment(self, publish: PublishRequest, record: VolumeRecord) -> None:
+        """Announce that a volume is in use, so that the control plane begins no detach until it is torn down."""
         if not record.attached:
             record.attached = True
             record.targets.setdefault(publish.use.pod.uid, Target(str(publish.target)))
             self._records.save(record)
         self._agent.announce(record.in_use)
-        self._check_attached(publish, driver, csi_driver)  # a detach may have begun before the announcement
 
     def _check_attached(self, publish: PublishRequest, driver: Driver, csi_driver: CSIDriver | None) -> None:
         """Raise NotReadyYetError unless a volume is attached to this node, and no detach has begun."""

@@ -49,15 +49,11 @@ class VolumeRecord(Struct):
     handle: str
     boot: str
     block: bool = False
-    attached: bool = False  # whether the control plane attaches it, and so has to know that it is in use
+    attached: bool = False  # whether it has an attachment, so that the control plane has to know that it is in use
     staging: str = ""
     staged: Step = ""
     targets: dict[str, Target] = field(default_factory=dict)
     size: int = 0  # the bytes that the volume is known to have on this node; 0: unknown
-
-    @property
-    def may_be_mounted(self) -> bool:
-        return bool(self.staged) or any(target.published for target in self.targets.values())
 
     @property
     def in_use(self) -> str:

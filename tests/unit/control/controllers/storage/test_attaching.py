@@ -105,14 +105,20 @@ def test_a_volume_is_detached_when_its_node_has_unmounted_it_or_cannot_any_more(
 
 
 @pytest.mark.parametrize(
-    ("node", "goes"), [(machine(mounted=False), True), (machine(), False), (machine(ready="Unknown"), False)]
+    ("finalizers", "is_attached", "goes"),
+    [([], False, True), (["attacher"], False, False), (["attacher"], True, False), ([], True, False)],
 )
-def test_a_driver_that_stops_attaching_loses_the_attachments_that_are_not_mounted(
-    now: Any, pod: Any, node: Node, goes: bool
+@pytest.mark.parametrize("mounted", [False, True])
+def test_a_driver_that_stops_attaching_keeps_the_attachments_of_pods_unless_no_attacher_has_begun(
+    now: Any, pod: Any, finalizers: list[str], is_attached: bool, mounted: bool, goes: bool
 ) -> None:
     driver = CSIDriver.from_dict({"metadata": {"name": "disks"}, "spec": {"attachRequired": False}})
-    view = View(volume(), driver, {"a": (pod("web", node="a"),)}, {"a": detaching("a")}, {"a": node})
-    assert [type(one) for one in reconcile(view, now).intents] == ([Delete] if goes else [])
+    metadata = {"annotations": {DETACHING: "true"}, "resourceVersion": "7", "finalizers": finalizers}
+    left = attachment("a", meta=metadata, status={"attached": is_attached, "attachError": {"message": "no room"}})
+    pods, nodes = {"a": (pod("web", node="a"),)}, {"a": machine(mounted=mounted)}
+    view = View(volume(), driver, pods, {"a": left}, nodes, status_changed=frozenset("a"))
+    kept = Patch.of(left, {"metadata": {"annotations": {DETACHING: None}}})
+    assert reconcile(view, now).intents == (Delete.of(left, revision=7) if goes else kept,)
 
 
 @pytest.mark.parametrize(("age_s", "reasons"), [(ATTACH_TIMEOUT_S - 1, []), (ATTACH_TIMEOUT_S, ["FailedAttachVolume"])])
