@@ -4,8 +4,8 @@ A volume is identified by its driver and handle, because several PersistentVolum
 outlived all of them is detached by the same rules.
 
 If a CSIDriver is created again with `attachRequired: false`, an attached volume stays attached until its pods end.
-Kubernetes detaches it at once, which could lose data. A later pod does not wait for that detach, because the attacher
-may have been uninstalled.
+Kubernetes detaches it at once, which could lose data. A new pod does not wait for a detach that has already begun,
+because the attacher may have been uninstalled.
 """
 
 from __future__ import annotations
